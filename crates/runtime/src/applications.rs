@@ -11,8 +11,8 @@
 //!
 //! - [`imports`] is the calling side. It makes *direct calls*, in which the calling code waits for the answer. It also
 //!   checks that each imported application still exports what this one needs.
-//! - [`exports`] is the called side. It answers direct calls, and runs or cancels the *jobs* (sends and saga steps) of
-//!   other applications.
+//! - [`exports`] is the called side. It answers direct calls, and runs or cancels the *work items* (jobs and saga
+//!   steps) of other applications.
 //! - [`copies`] copies events from an export into the journal of an importer.
 //! - [`shards`] runs one program as several applications that import each other.
 //! - [`shard_export`] divides the events of one application among future shards.
@@ -136,10 +136,10 @@ pub(crate) fn start_tasks(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<Task>> {
         let host = &node.context.host;
         let mut tasks = Vec::new();
         for import in &node.applications.imports {
-            let watch = imports::watch::run(import.clone(), node.jobs.calls.clone());
+            let watch = imports::watch::run(import.clone(), node.scheduling.calls.clone());
             tasks.push(host.spawn("import", Box::pin(watch)));
             if let Some(copier) = import.copy.clone() {
-                tasks.push(host.spawn("copy", Box::pin(copier.run(node.jobs.calls.clone()))));
+                tasks.push(host.spawn("copy", Box::pin(copier.run(node.scheduling.calls.clone()))));
             }
         }
 

@@ -8,7 +8,7 @@
 //! | the state that all parts share | [`context`], [`peers`], [`limits`], [`tenant_rules`] |
 //! | start and shutdown | [`start_error`], [`late`], [`lifecycle`], [`part`] |
 //! | running background work | [`supervisor`], [`race`] |
-//! | the error of an attempt, and its retry | [`work_error`], [`job_error`], [`retry_hints`], [`dead_letter`] |
+//! | the error of an attempt, and its retry | [`work_error`], [`attempt_failure`], [`retry_hints`], [`dead_letter`] |
 //! | the texts of errors | [`error_texts`], [`error_cause`], [`stored_texts`] |
 //! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
 //! | how recent a read is | [`reads`] |
@@ -18,6 +18,7 @@
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
 //! | encodings and files | [`payload_json`], [`typed_json`], [`named_files`] |
 
+pub(crate) mod attempt_failure;
 pub(crate) mod context;
 pub(crate) mod copied_streams;
 pub(crate) mod dead_letter;
@@ -27,7 +28,6 @@ pub(crate) mod failure_events;
 pub(crate) mod findings;
 pub(crate) mod followers;
 pub(crate) mod history_cursor;
-pub(crate) mod job_error;
 pub(crate) mod key_stamps;
 pub(crate) mod late;
 pub(crate) mod lifecycle;

@@ -1,18 +1,19 @@
 //! Carries calls from this application (the caller) to another one (the callee), such as from `orders` to `payments`.
 //!
 //! A call is one of three things: a *direct* command or query, whose answer the calling code awaits; an attempt at a
-//! *job*, which is a send or a saga step; or one of Catga's built-in queries. A call is repeated until it is answered
-//! or its time runs out. The module `applications` builds imports and exports on top of this one, and
+//! *work item*, which is a job or a saga step; or one of Catga's built-in queries. A call is repeated until it is
+//! answered or its time runs out. The module `applications` builds imports and exports on top of this one, and
 //! `docs/internals/calls.md` has the design.
 //!
 //! - [`request`] and [`answer`] define the format of a call, for both sides. [`description`] and [`decryption`] define
 //!   the formats of two built-in queries.
 //! - A [`link`] sends the calls to one callee. [`permits`] limits its open calls, and [`hedging`] the extra attempts
 //!   that it makes when a response is late. [`seen_position`], [`shard_link`] and [`counts`] hold more of its state.
-//! - [`job`] makes one attempt at a job, and [`saga_polls`] sends a direct command that may begin a slow saga.
+//! - [`remote_work`] makes one attempt at an item, and [`saga_polls`] sends a direct command that may begin a slow
+//!   saga.
 //! - [`import_record`] is what the journal remembers about a callee. [`origin`] checks, before the first call, that no
-//!   job would be lost or run twice because a module has moved between the two applications.
-//! - A [`receipt`] records on each side which job has run, for the comparison after a restore.
+//!   item would be lost or run twice because a module has moved between the two applications.
+//! - A [`receipt`] records on each side which item has run, for the comparison after a restore.
 //! - [`span`] traces a call.
 
 pub(crate) mod answer;
@@ -23,11 +24,11 @@ pub(crate) mod description;
 mod fuzz;
 mod hedging;
 mod import_record;
-mod job;
 mod link;
 pub(crate) mod origin;
 mod permits;
 pub(crate) mod receipt;
+mod remote_work;
 pub(crate) mod request;
 pub(crate) mod saga_polls;
 mod seen_position;
@@ -41,8 +42,8 @@ use catga_vocabulary::{Fault, FaultCode};
 
 pub(crate) use self::counts::CallCounts;
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};
-pub(crate) use self::job::{JobAnswer, JobCall, RemoteJob, pause_before_timeout};
 pub(crate) use self::link::{Link, Repeat};
+pub(crate) use self::remote_work::{RemoteWork, WorkAnswer, WorkCall, pause_before_timeout};
 pub(crate) use self::shard_link::ShardLink;
 pub(crate) use self::span::CallSpan;
 use crate::base::context::NodeContext;
@@ -89,7 +90,7 @@ impl Links {
         names
     }
 
-    /// `application` as the callee of a job with this `need`; `None` if this release has no such import.
+    /// `application` as the callee of a work item with this `need`; `None` if this release has no such import.
     pub(crate) fn callee(&self, application: &str, need: Need) -> Option<Callee> {
         Some(Callee { gate: Arc::clone(&self.get(application).ok()?.gate), need })
     }

@@ -11,18 +11,19 @@
 //! 5. [`effect`] turns the transaction into events, records and conditions. It lists the rules for every transaction.
 //! 6. [`commit`] proposes the effect, and waits for the verdict of the engine.
 //!
-//! Two fields of `AdmittedCommand` select the rare branches, which a first reading can skip. `joined` is set if a job,
-//! such as a send or a saga step, runs the command. `orderer` is set while the handler runs on a *balanced* follower:
-//! one that runs handlers itself and sends only their effects to the leader, instead of forwarding the commands.
+//! Two fields of `AdmittedCommand` select the rare branches, which a first reading can skip. `joined` is set if a work
+//! item, such as a job or a saga step, runs the command. `orderer` is set while the handler runs on a *balanced*
+//! follower: one that runs handlers itself and sends only their effects to the leader, instead of forwarding the
+//! commands.
 //!
 //! The other children serve these steps:
 //!
 //! | subject | modules |
 //! |---|---|
 //! | ids, hashes and errors | [`ids`], [`secrets`], [`payload_order`], [`faults`] |
-//! | what a transaction may use | [`sends`], [`people`], [`indexes`], [`leases`] |
+//! | what a transaction may use | [`jobs`], [`people`], [`indexes`], [`leases`] |
 //! | effects without a handler | [`publish`], [`direct_append`] |
-//! | commands that jobs run | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
+//! | commands that items run | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
 //! | clusters | [`balance`], [`peer_effects`], [`clock_check`] |
 //! | other releases, moved modules and restores | [`releases`], [`schemas`], [`handled`], [`lineage`], [`hold`] |
 //! | health and shutdown | [`part`] |
@@ -74,7 +75,7 @@ use self::commit::{Committer, Writes};
 use self::forward::Forwarder;
 use self::ids::MessageIds;
 use self::indexes::Indexes;
-use self::jobs::{SendCount, SendOrigin, StageSends};
+use self::jobs::{JobCount, JobOrigin, StageJobs};
 use self::pause_gate::PauseGate;
 use self::people::keys::PersonKeys;
 use self::read_models::AllViews;
@@ -89,8 +90,8 @@ use crate::base::context::NodeContext;
 #[derive(Debug)]
 pub(crate) struct Commands {
     pub(crate) node: Arc<NodeContext>,
-    /// Counts the sends that are waiting to run, to enforce `limits.sends`.
-    pub(crate) sends: Arc<SendCount>,
+    /// Counts the jobs that are waiting to run, to enforce `limits.sends`.
+    pub(crate) sends: Arc<JobCount>,
     /// The names of the failure events that the subscribers of this program take. Set before any of them starts.
     pub(crate) taken_failures: OnceLock<Vec<&'static str>>,
     pub(crate) served_statuses: jobs::ServedStatuses,
@@ -113,9 +114,9 @@ pub(crate) struct Commands {
     pub(crate) views: OnceLock<AllViews>,
     /// Set once the handlers are registered.
     pub(crate) catalog: OnceLock<Weak<Catalog>>,
-    /// Builds the journal records for a transaction's sends. It is a function pointer, since this module must not
+    /// Builds the journal records for a transaction's jobs. It is a function pointer, since this module must not
     /// depend on the top-level `sends` module, which implements it.
-    stage_sends: StageSends,
+    stage_sends: StageJobs,
 }
 
 /// A running node, for the modules that must not depend on the type `Node`. A strong reference keeps the node running.
@@ -135,9 +136,9 @@ impl Commands {
         cipher: Option<Arc<dyn PersonCipher>>,
         person_ids_are_global: bool,
         indexes: &[IndexName],
-        stage_sends: StageSends,
+        stage_sends: StageJobs,
     ) -> Result<Arc<Self>, Fault> {
-        let sends = Arc::<SendCount>::default();
+        let sends = Arc::<JobCount>::default();
         let balancer = Arc::new(Balancer::new(node.clone(), announcement, sends.clone()));
         let forwarder = Arc::new(Forwarder::new(node.clone(), balancer.clone()));
         let secrets = Arc::new(Secrets::new(node.clone()));
@@ -205,7 +206,7 @@ impl Commands {
     pub(crate) fn send_writes(
         &self,
         sends: &[StagedSend],
-        sender: &SendOrigin<'_>,
+        sender: &JobOrigin<'_>,
     ) -> Result<Writes, Fault> {
         (self.stage_sends)(self, sends, sender)
     }

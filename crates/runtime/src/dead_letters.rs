@@ -1,6 +1,6 @@
 //! The one interface for dead letters, whatever has failed.
 //!
-//! Subscribers, tables and sends each store their dead letters in their own way. This file has the public methods,
+//! Subscribers, tables and jobs each store their dead letters in their own way. This file has the public methods,
 //! which pass each request to the feature that the id names.
 //!
 //! - [`queue`] reaches the dead letters of one subscriber or table.
@@ -23,7 +23,7 @@ use crate::base::dead_letter::id::LetterId;
 use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 use crate::{Letter, LetterKind, Listing, Node};
 
-/// Lists, retries and discards the dead letters of subscribers, bridges, tables and sends. Get it from
+/// Lists, retries and discards the dead letters of subscribers, bridges, tables and jobs. Get it from
 /// [`Node::letters`].
 ///
 /// It works on any node. Of tables, it knows those that this node has.
@@ -58,7 +58,7 @@ enum Condition {
 }
 
 impl Node {
-    /// Lists, retries and discards the dead letters of subscribers, bridges, tables and sends.
+    /// Lists, retries and discards the dead letters of subscribers, bridges, tables and jobs.
     pub fn letters(&self) -> Letters<'_> {
         Letters { node: self, kinds: &[], source: None, cause: None, whole_cause: None }
     }
@@ -94,8 +94,8 @@ impl<'a> Letters<'a> {
 
     /// Lists at most `limit` dead letters. `from` is `""`, or the `next` of the former page.
     ///
-    /// Subscribers and bridges come first, then tables, each by name and with the oldest event first. Sends follow by
-    /// name. Finding those reads all waiting sends, unless [`with_kinds`](Self::with_kinds) leaves them out, or the
+    /// Subscribers and bridges come first, then tables, each by name and with the oldest event first. Jobs follow by
+    /// name. Finding those reads all waiting jobs, unless [`with_kinds`](Self::with_kinds) leaves them out, or the
     /// source is a subscriber or a table.
     ///
     /// # Errors
@@ -144,7 +144,7 @@ impl<'a> Letters<'a> {
     }
 
     /// True if one of the last 1,000 retries and discards of its subscriber or table has discarded the event `id`. An
-    /// event that is no dead letter after its retry was delivered, unless this is true. It is false for a send.
+    /// event that is no dead letter after its retry was delivered, unless this is true. It is false for a job.
     ///
     /// # Errors
     /// As for [`get`](Self::get), and `invalid-message` if the subscriber does not exist.
@@ -185,7 +185,7 @@ impl<'a> Letters<'a> {
     /// Discards the dead letter `id`, if there is one. The events that wait behind it are then delivered.
     ///
     /// A subscriber can call this for an event that it gets twice, or after a restore. The call succeeds and changes
-    /// nothing if the dead letter is gone, or if a send that is no dead letter has taken its name.
+    /// nothing if the dead letter is gone, or if a job that is no dead letter has taken its name.
     ///
     /// During an outage, a subscriber attempts its dead letters by itself. That does not prevent this discard, and such
     /// an attempt may still complete. [`discard_version`](Self::discard_version) refuses then.
@@ -264,7 +264,7 @@ impl<'a> Letters<'a> {
             }
             LetterId::Table(event) => (EventQueue::of_table(self.node, event.source)?, event),
             LetterId::Send(name) => {
-                // Always pass a version. Otherwise the request could hit a send that has just taken the name.
+                // Always pass a version. Otherwise the request could hit a job that has just taken the name.
                 let version = match condition {
                     Condition::Version(version) => version,
                     Condition::NoRetry | Condition::Forced => letter.version,

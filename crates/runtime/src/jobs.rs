@@ -1,50 +1,50 @@
-//! Sends: commands that a transaction records with `tx.send`, and that the [scheduler](crate::scheduler) runs when they
+//! Jobs: commands that a transaction records with `tx.send`, and that the [scheduler](crate::scheduler) runs when they
 //! are due.
 //!
-//! The state of a send is its record in the journal. An attempt that is running does not change that record.
+//! The state of a job is its record in the journal. An attempt that is running does not change that record.
 //!
 //! | state | what happens | next state |
 //! |---|---|---|
-//! | no record | a transaction, a schedule or a saga makes the send | waiting |
+//! | no record | a transaction, a schedule or a saga makes the job | waiting |
 //! | waiting | its time comes, or an operator runs it now | due |
 //! | due | the handler replies, or the command's saga begins | no record |
 //! | due | the attempt is postponed, or fails and may be repeated | waiting |
 //! | due | the handler rejects, or the attempt fails permanently or was the last one | dead letter |
 //! | due | the same, and the program has taken that end, as with `or_else` | no record |
-//! | due | the send has expired | no record |
+//! | due | the job has expired | no record |
 //! | dead letter | an operator retries it | due |
-//! | any | a transaction makes another send with the same name | waiting, as the new send |
+//! | any | a transaction makes another job with the same name | waiting, as the new job |
 //! | any | `tx.unsend` removes it, or an operator discards it | no record |
 //!
-//! A due send is not attempted while an operator has paused it, or while it is [held](crate::scheduler::restore), as
+//! A due job is not attempted while an operator has paused it, or while it is [held](crate::scheduler::restore), as
 //! after the restore of a backup.
 //!
-//! The life of a send, in reading order:
+//! The life of a job, in reading order:
 //!
-//! - [`record`] has the record of a send. [`stored`] reads it together with the send's failed attempts, which a send
+//! - [`record`] has the record of a job. [`stored`] reads it together with the job's failed attempts, which a job
 //!   with a large payload keeps in a second record.
-//! - [`policy`] has the options that a program may give a send, such as its retries.
-//! - [`staging`] turns the sends of a transaction into records.
-//! - [`job`] registers sends with the scheduler, and [`runtime`] has the state that all sends share on a node.
-//! - [`backlog`] has the metrics of the sends that are due.
-//! - [`worker`] makes an attempt at a due send, and records the result.
-//! - [`saga_start`] begins the saga of a send, and [`remote`] passes a send to another application.
-//! - [`handle`] has [`Sends`], with which an operator lists, retries and discards sends.
+//! - [`policy`] has the options that a program may give a job, such as its retries.
+//! - [`staging`] turns the jobs of a transaction into records.
+//! - [`scheduled`] registers jobs with the scheduler, and [`runtime`] has the state that all jobs share on a node.
+//! - [`backlog`] has the metrics of the jobs that are due.
+//! - [`worker`] makes an attempt at a due job, and records the result.
+//! - [`saga_start`] begins the saga of a job, and [`remote`] passes a job to another application.
+//! - [`handle`] has [`Sends`], with which an operator lists, retries and discards jobs.
 //!
-//! Features that are built on sends:
+//! Features that are built on jobs:
 //!
-//! - [`schedules`] makes a send at each time of a cron expression of the builder.
-//! - [`recurring`] has the schedules of handlers, each of which is one send that recurs.
-//! - [`kept_status`] keeps the result of a send after its end, and [`state`] returns it to the program.
+//! - [`schedules`] makes a job at each time of a cron expression of the builder.
+//! - [`recurring`] has the schedules of handlers, each of which is one job that recurs.
+//! - [`kept_status`] keeps the result of a job after its end, and [`state`] returns it to the program.
 //! - [`progress`] records how far a running attempt is.
 //! - [`follow_up`] checks and sends the command of `or_else`.
-//! - [`concurrency`] limits how many sends with the same key run at once.
+//! - [`concurrency`] limits how many jobs with the same key run at once.
 //!
-//! What other parts of the node need from sends:
+//! What other parts of the node need from jobs:
 //!
-//! - [`for_sagas`] implements the port through which sagas reach sends and schedules.
-//! - [`of_shard`] begins a saga when another shard has passed its send to this one.
-//! - [`module_move`] changes a send when its module moves to another application.
+//! - [`for_sagas`] implements the port through which sagas reach jobs and schedules.
+//! - [`of_shard`] begins a saga when another shard has passed its job to this one.
+//! - [`module_move`] changes a job when its module moves to another application.
 //! - [`part`] adds overdue schedules to the health of the node.
 
 mod backlog;
@@ -52,7 +52,6 @@ pub(crate) mod concurrency;
 pub(crate) mod follow_up;
 mod for_sagas;
 mod handle;
-mod job;
 pub(crate) mod kept_status;
 pub(crate) mod module_move;
 pub(crate) mod of_shard;
@@ -64,6 +63,7 @@ mod recurring;
 mod remote;
 mod runtime;
 mod saga_start;
+mod scheduled;
 pub(crate) mod schedules;
 mod staging;
 mod state;
@@ -71,10 +71,10 @@ pub(crate) mod stored;
 mod worker;
 
 pub use self::handle::{SendFilter, SendStatus, Sends};
-pub(crate) use self::job::SendJob;
 pub use self::progress::{Progress, ProgressReporter};
-pub(crate) use self::record::{PREFIX, SendRecord, key};
+pub(crate) use self::record::{JobRecord, PREFIX, key};
 pub use self::recurring::{SendSchedule, check_schedule};
-pub(crate) use self::runtime::SendRuntime;
+pub(crate) use self::runtime::JobRuntime;
+pub(crate) use self::scheduled::ScheduledJobs;
 pub(crate) use self::staging::stage;
 pub use self::state::{SendState, ServedState};

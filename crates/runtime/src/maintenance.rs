@@ -18,7 +18,7 @@
 //!
 //! Running a new release:
 //! - [`upgrades`]: activates newer engine versions.
-//! - [`rehearsal`]: finds the open sagas and sends that this build cannot run.
+//! - [`rehearsal`]: finds the open sagas and jobs that this build cannot run.
 //!
 //! Two small modules serve the others:
 //! - [`own_effect`]: commits the effects of maintenance tasks.

@@ -5,7 +5,8 @@
 //! The life of a node:
 //! - [`builder`] collects the services of a program, and a [`backend`] opens the journal.
 //! - [`start`] brings the node up, and [`shutdown`] drains and stops it.
-//! - [`parts`] lists the components that report health problems or act in a shutdown, and [`jobs`] the kinds of job.
+//! - [`parts`] lists the components that report health problems or act in a shutdown, and [`scheduling`] the kinds of
+//!   job.
 //!
 //! What programs call:
 //! - [`call`] has the futures of `send`, `ask` and `append`. They reach a handler through [`dispatch`], or through
@@ -42,7 +43,6 @@ mod handle;
 pub(crate) mod health;
 pub(crate) mod history_types;
 pub(crate) mod inventory;
-mod jobs;
 pub(crate) mod metrics;
 pub(crate) mod modules;
 mod parts;
@@ -53,6 +53,7 @@ pub(crate) mod performance;
 pub(crate) mod questions;
 pub(crate) mod remote_dispatch;
 pub(crate) mod route_keys;
+mod scheduling;
 mod serving;
 mod shutdown;
 pub(crate) mod start;
@@ -77,9 +78,9 @@ use self::call::in_tx::{self, TxMark};
 pub use self::handle::NodeHandle;
 use self::health::checks::Checks;
 use self::inventory::Inventory;
-use self::jobs::Jobs;
 use self::metrics::Gauges;
 use self::modules::ModuleParts;
+use self::scheduling::Scheduling;
 use self::serving::Serving;
 use crate::applications::Applications;
 use crate::base::context::NodeContext;
@@ -174,7 +175,7 @@ pub(crate) struct NodeInner {
     pub(crate) subscriptions: Subscriptions,
 
     // The other features.
-    pub(crate) jobs: Jobs,
+    pub(crate) scheduling: Scheduling,
     /// The outside systems that services call under a resilience policy.
     pub(crate) dependencies: Dependencies,
     pub(crate) leases: Leases,

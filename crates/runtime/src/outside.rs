@@ -43,7 +43,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// [`retry`](Self::retry), [`breaker`](Self::breaker) and [`rate`](Self::rate) enable the other protections. All
 /// policies with one name on one node share their limits, and those with a circuit breaker share that too.
 ///
-/// While the breaker is open or a limit is reached, the node postpones the deliveries, sends and saga steps that need
+/// While the breaker is open or a limit is reached, the node postpones the deliveries, jobs and saga steps that need
 /// the system. By default that uses up none of their attempts.
 ///
 /// ```

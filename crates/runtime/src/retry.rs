@@ -21,7 +21,7 @@ use std::time::Duration;
 use catga_config::Limits;
 use catga_vocabulary::Retry;
 
-use crate::base::job_error::JobErrorKind;
+use crate::base::attempt_failure::FailureKind;
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::base::supervisor::BACKOFF;
 
@@ -115,7 +115,7 @@ impl Policy {
 pub(crate) fn decide(
     policy: &Policy,
     tally: &mut Tally,
-    kind: JobErrorKind,
+    kind: FailureKind,
     hints: RetryHints,
     now: Duration,
     random: u64,
@@ -123,13 +123,13 @@ pub(crate) fn decide(
     let is_job = policy.class == WorkClass::Job;
     let has_only_period = is_job && policy.retry.is_none();
     let wait_min = match kind {
-        JobErrorKind::Postponed(wait) => wait.max(hints.wait()),
+        FailureKind::Postponed(wait) => wait.max(hints.wait()),
         _ => hints.wait(),
     };
 
     let is_awaited = match kind {
-        JobErrorKind::Permanent => false,
-        JobErrorKind::Postponed(_) if !policy.counts_postponed(hints) => {
+        FailureKind::Permanent => false,
+        FailureKind::Postponed(_) if !policy.counts_postponed(hints) => {
             if policy.class != WorkClass::Bridge {
                 return Next::Postponed(wait_min);
             }
@@ -150,7 +150,7 @@ pub(crate) fn decide(
     tally.attempts = tally.attempts.saturating_add(1);
     let is_out_of_attempts = !has_only_period && tally.attempts >= policy.attempts_max;
     let is_out_of_time = is_overdue && policy.class != WorkClass::Subscriber;
-    if kind == JobErrorKind::Permanent || is_out_of_attempts || is_out_of_time {
+    if kind == FailureKind::Permanent || is_out_of_attempts || is_out_of_time {
         return Next::DeadLetter;
     }
     if !has_only_period {

@@ -5,7 +5,7 @@
 //! worker. When `Paid` wakes it, a worker **replays** the function: it runs the function from the top, and answers each
 //! recorded step from the journal. If the saga fails or is cancelled, its steps are compensated in reverse order.
 //!
-//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`, which the code calls its `job`. Its events are in a stream. While it
+//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`, which the code calls its `work`. Its events are in a stream. While it
 //! is **open**, that is until it has ended, it also has a record with its current state. A **run** is one execution of
 //! the function, and `saga.again` begins the next run. `docs/internals/scheduler.md` describes the records and the
 //! order of their effects.
@@ -25,13 +25,13 @@
 //! These modules connect sagas with the rest of the node:
 //!
 //! - [`runtime`] has the state that all sagas of a node share.
-//! - [`job`] tells the scheduler how to run and count sagas.
-//! - [`send_port`] is what sagas need from sends and schedules.
+//! - [`scheduled`] tells the scheduler how to run and count sagas.
+//! - [`job_port`] is what sagas need from jobs and schedules.
 //! - [`module_move`] changes the open sagas when their module moves to another application.
 //! - [`hook`] lets a test inject faults.
 
 pub(crate) mod hook;
-mod job;
+pub(crate) mod job_port;
 mod machine;
 pub(crate) mod module_move;
 pub(crate) mod operators;
@@ -39,13 +39,12 @@ pub(crate) mod records;
 pub(crate) mod replay;
 mod resting;
 mod runtime;
-pub(crate) mod send_port;
+mod scheduled;
 pub(crate) mod start;
 pub(crate) mod step_slots;
 pub(crate) mod waits;
 mod worker;
 
-pub(crate) use self::job::SagaJob;
 pub use self::operators::causation::OpenSaga;
 pub(crate) use self::operators::causation::result_in;
 pub use self::operators::decoding::{DecodedSagaEvent, PlannedStep};
@@ -66,8 +65,9 @@ pub(crate) use self::records::remote_step::{FoundStep, has_called, last_answer, 
 pub use self::records::run_details::{Callee, FailedAttempts, SagaRepair};
 pub use self::records::run_history::CompensationState;
 pub(crate) use self::runtime::SagaRuntime;
+pub(crate) use self::scheduled::ScheduledSagas;
 pub(crate) use self::start::dispatch::{SagaDispatch, call_saga};
-pub(crate) use self::start::of_job::{JoinedSaga, SagaOfJob};
+pub(crate) use self::start::of_remote_work::{JoinedSaga, SagaOfRemoteWork};
 pub use self::start::recorded_call::RecordedCall;
 pub(crate) use self::waits::event_waits::EventWaits;
 pub(crate) use self::waits::receipts::receipts_before;

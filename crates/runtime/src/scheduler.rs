@@ -1,42 +1,43 @@
-//! The scheduler runs jobs, such as sends and sagas, when they are due. Its code names no kind of job.
+//! The scheduler runs work items, such as jobs and sagas, when they are due. Its code names no kind of work.
 //!
-//! A job has one record in the journal, with its state. While it has pending work, it also has a *pointer*: a second
-//! record, whose key says when the job is due. The scheduler reads the pointers in the order of their times, and starts
-//! a *worker* task for each job that is due.
+//! An item has one record in the journal, with its state. While it has pending work, it also has a *pointer*: a second
+//! record, whose key says when the item is due. The scheduler reads the pointers in the order of their times, and
+//! starts a *worker* task for each item that is due.
 //!
-//! The node that runs a job is its *owner*. Usually that is the leader. With balanced execution, it is another node if
-//! the leader lacks the job's handler. Each effect of a job has the condition that the job's record is unchanged. So if
-//! two nodes both believe that they own a job, only one of them proceeds. `docs/internals/scheduler.md` describes the
-//! records.
+//! The node that runs an item is its *owner*. Usually that is the leader. With balanced execution, it is another node
+//! if the leader lacks the item's handler. Each effect of an item has the condition that the item's record is
+//! unchanged. So if two nodes both believe that they own an item, only one of them proceeds.
+//! `docs/internals/scheduler.md` describes the records.
 //!
-//! The path of a job, in reading order:
+//! The path of an item, in reading order:
 //!
-//! - [`job`] has the trait that each kind of job implements.
+//! - [`scheduled_work`] has the trait that each kind of work implements.
 //! - [`time`] has the due times and their three clocks, and [`pointer`](mod@pointer) has the format of pointers.
-//! - [`owner`] runs the tasks of all kinds of job while this node owns jobs.
-//! - A [`scanner`] reads the due pointers, and asks the [`runner`] for that kind of job to start the workers.
+//! - [`owner`] runs the tasks of all kinds of work while this node owns scheduled work.
+//! - A [`scanner`] reads the due pointers, and asks the [`runner`] for that kind of work to start the workers.
 //! - [`workers`] keeps track of the running workers, and [`slots`] limits their number: each worker needs a *slot*.
-//! - [`backlogs`] remembers the due jobs for which no slot was free.
-//! - [`limiter`] takes over the due jobs that have a concurrency limit, such as "two at once for each customer".
-//! - [`waiting_room`] keeps the due jobs that wait for another application, and a [`gate`] says when they may call it.
-//!   It also keeps those that a circuit breaker or a rate limit has [refused](refusals), until their [`turnstile`] turn.
+//! - [`backlogs`] remembers the due items for which no slot was free.
+//! - [`limiter`] takes over the due items that have a concurrency limit, such as "two at once for each customer".
+//! - [`waiting_room`] keeps the due items that wait for another application, and a [`gate`] says when they may call it.
+//!   It also keeps those that a circuit breaker or a rate limit has [refused](refusals), until their [`turnstile`]
+//!   turn.
 //! - [`supervision`] repeats a task of the scheduler after a fault.
-//! - [`job_counts`] counts the open jobs, and reports their problems.
+//! - [`work_counts`] counts the open items, and reports their problems.
 //! - [`drain`] stops the scheduler.
 //!
-//! Periods in which jobs cannot run:
+//! Periods in which items cannot run:
 //!
 //! - [`downtime`] makes up for the time in which no node ran, so that timers do not fire late.
-//! - [`restore`] *holds* the jobs of a restored backup: they do not run until an operator resumes them. [`held_time`]
-//!   records how long jobs were held.
+//! - [`restore`] *holds* the items of a restored backup: they do not run until an operator resumes them. [`held_time`]
+//!   records how long items were held.
 //!
-//! Tools for the kinds of job, and for other features:
+//! Tools for the kinds of work, and for other features:
 //!
-//! - [`failures`] records the failed attempts of a job, and decides when to retry.
-//! - [`stored_command`] checks a command before a job stores it.
+//! - [`failures`] records the failed attempts of an item, and decides when to retry.
+//! - [`stored_command`] checks a command before an item stores it.
 //! - [`listing`] reads all records below a prefix.
 //! - [`conflicts`] limits how often an operator's request is repeated after a conflict.
-//! - [`inspection`] prevents a crash loop when a check of a job, such as the replay of a saga, crashes the process.
+//! - [`inspection`] prevents a crash loop when a check of an item, such as the replay of a saga, crashes the process.
 
 mod backlogs;
 pub(crate) mod conflicts;
@@ -48,8 +49,6 @@ mod fuzz;
 pub(crate) mod gate;
 pub(crate) mod held_time;
 pub(crate) mod inspection;
-pub(crate) mod job;
-pub(crate) mod job_counts;
 pub(crate) mod limiter;
 pub(crate) mod listing;
 mod owner;
@@ -58,12 +57,14 @@ pub(crate) mod refusals;
 pub(crate) mod restore;
 pub(crate) mod runner;
 mod scanner;
+pub(crate) mod scheduled_work;
 pub(crate) mod slots;
 pub(crate) mod stored_command;
 mod supervision;
 pub(crate) mod time;
 pub(crate) mod turnstile;
 pub(crate) mod waiting_room;
+pub(crate) mod work_counts;
 pub(crate) mod workers;
 
 use std::sync::atomic::AtomicBool;
@@ -98,21 +99,22 @@ pub(crate) const SIGNALLED: Offset = Offset(1);
 /// compiled again for each type of future.
 pub(crate) type Tasks<'a> = FuturesUnordered<BoxFuture<'a, Result<(), Fault>>>;
 
-/// The state that all kinds of job share on one node. It lives as long as the node, whichever node owns the jobs.
+/// The state that all kinds of work share on one node. It lives as long as the node, whichever node owns the work
+/// items.
 pub(crate) struct Scheduler {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) commands: Arc<Commands>,
     pub(crate) catalog: Arc<Catalog>,
-    /// The handlers that take a `Tx`. They commit the writes of a job in the same effect as their own events.
+    /// The handlers that take a `Tx`. They commit the writes of a work item in the same effect as their own events.
     pub(crate) joined_handlers: Arc<JoinedHandlers>,
     /// Set by retention while a stream is scheduled to be forgotten. The owner then commits an effect at shutdown, so
     /// that the journal time that has passed since the last effect still counts after the restart.
     pub(crate) waits_to_forget: AtomicBool,
     /// The last pair of journal time and wall time that was recorded before this process started. When this node first
-    /// owns jobs, it takes the value out and computes the [downtime] from it.
+    /// owns scheduled work, it takes the value out and computes the [downtime] from it.
     pub(crate) last_reading: Mutex<Option<LastReading>>,
-    /// True if this node leads, has counted the jobs, and has found no job that is [held](restore).
-    holds_no_jobs: AtomicBool,
+    /// True if this node leads, has counted the work items, and has found no item that is [held](restore).
+    holds_no_work: AtomicBool,
     /// The time from when a timer was due until its worker started.
     lateness: Histogram,
     crashed_inspections: CrashedInspections,
@@ -141,7 +143,7 @@ impl Scheduler {
             joined_handlers: Arc::new(joined_handlers),
             waits_to_forget: AtomicBool::new(false),
             last_reading: Mutex::default(),
-            holds_no_jobs: AtomicBool::new(false),
+            holds_no_work: AtomicBool::new(false),
             lateness,
             crashed_inspections: CrashedInspections::default(),
             drain: Drain::default(),
@@ -153,17 +155,17 @@ impl Scheduler {
         &*self.node.journal
     }
 
-    /// The number of pointers in the [waiting room](waiting_room) for the jobs of this `kind`.
+    /// The number of pointers in the [waiting room](waiting_room) for the work items of this `kind`.
     pub(crate) fn parked(&self, kind: WorkKind) -> usize {
         self.runners_of(kind).map(|runner| runner.waiting_room.count()).sum()
     }
 
-    /// The place of `pointer` in this node's waiting room, if it is parked and its job has no worker. The place changes
-    /// when the job has had a turn.
+    /// The place of `pointer` in this node's waiting room, if it is parked and its work item has no worker. The place
+    /// changes when the item has had a turn.
     pub(crate) fn parked_place(&self, kind: WorkKind, pointer: &StreamName) -> Option<u64> {
-        let job = pointer::parse(pointer.as_str())?.job;
+        let name = pointer::parse(pointer.as_str())?.name;
         self.runners_of(kind)
-            .filter(|runner| !runner.workers.has_worker(job))
+            .filter(|runner| !runner.workers.has_worker(name))
             .find_map(|runner| runner.waiting_room.place_of(pointer))
     }
 
@@ -185,7 +187,7 @@ impl Scheduler {
         Now::of(&self.commands)
     }
 
-    /// Commits `writes` for the scheduler or a job. Returns the effect's offset, or `None` after a conflict.
+    /// Commits `writes` for the scheduler or a work item. Returns the effect's offset, or `None` after a conflict.
     pub(crate) fn commit(&self, writes: Writes) -> BoxFuture<'_, Result<Option<Offset>, Fault>> {
         Box::pin(self.commands.committer.commit_writes(writes, &NO_CONTEXT))
     }

@@ -31,8 +31,8 @@ const RUNTIME_LAYERS: &[&str] = &[
     "dead_letters",
 ];
 
-/// The features that run jobs import none of [`READERS`], so that each group can change without the other.
-const JOBS: &[&str] = &["scheduler", "outside", "calls", "leases", "sagas", "jobs"];
+/// The features that run scheduled work import none of [`READERS`], so that each group can change without the other.
+const SCHEDULED_WORK: &[&str] = &["scheduler", "outside", "calls", "leases", "sagas", "jobs"];
 const READERS: &[&str] = &["history", "read_models", "subscribers"];
 
 /// The modules of the runtime that may import `node`, because they use a whole node as a program does. For example,
@@ -82,7 +82,7 @@ fn check_crate(rust: &[RustFile<'_>], source: &str, order: &[&str]) -> Vec<Findi
             if order[layer] == "node" && is_user_of_node(module) {
                 return false;
             }
-            layer > own || (JOBS.contains(&order[own]) && READERS.contains(&order[layer]))
+            layer > own || (SCHEDULED_WORK.contains(&order[own]) && READERS.contains(&order[layer]))
         };
         let code = items(rust.tokens.clone()).into_iter().filter(|item| !item.is_test_module());
         for name in names_in_root(code.flat_map(|item| item.tokens).collect()) {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_scheduler_imports_no_kind_of_job() {
+    fn the_scheduler_imports_no_kind_of_work() {
         assert_eq!(errors("scheduler/a.rs", "use crate::{calls::a, sagas::b, jobs::c};"), 3);
     }
 

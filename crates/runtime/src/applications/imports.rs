@@ -1,7 +1,7 @@
 //! Lets this application use the commands, queries and events of another application, which is called the *callee*.
 //!
 //! For example, `orders` imports the command `Charge` from `payments`. `node.send(Charge { .. })` in `orders` then
-//! becomes a request to `payments`. [`calls`](crate::calls) makes the actual requests, including those for sends and
+//! becomes a request to `payments`. [`calls`](crate::calls) makes the actual requests, including those for jobs and
 //! saga steps. Events are fetched by [`copies`](super::copies).
 //!
 //! # Modules
@@ -11,7 +11,7 @@
 //!   message to the callee and waits for the answer.
 //! - [`watch`] is the task that compares an import with the callee's export, and notices a restore of the callee.
 //! - [`resume`] lists what a restored callee has lost, and lets the import go on with the callee's new journal.
-//! - [`lost_jobs`] finds the sends and steps that only one side still has, whichever side was restored.
+//! - [`lost_jobs`] finds the jobs and steps that only one side still has, whichever side was restored.
 //! - [`handle`] is the API of `Node::import`, for programs and operators.
 
 pub(crate) mod dispatch;

@@ -1,10 +1,10 @@
-//! Moves a module with its data into an application of its own, so that each open job (a saga or a send) runs in
+//! Moves a module with its data into an application of its own, so that each open work item (a saga or a job) runs in
 //! exactly one of the two applications.
 //!
 //! For example, the module `payments` leaves the program `shop`, which is called the *monolith* here. A release of
 //! `shop` replaces the module by an import. The operator then runs `imports hand-over payments`, which *marks* the open
-//! sagas and sends of the module, makes a backup, and ends the marked jobs. A marked job does not run. The new
-//! application is restored from that backup. When the operator runs `resume` there, it *adopts* the marked jobs
+//! sagas and jobs of the module, makes a backup, and ends the marked items. A marked item does not run. The new
+//! application is restored from that backup. When the operator runs `resume` there, it *adopts* the marked items
 //! (unmarks and runs them), and ends all others.
 //!
 //! The state of a move is the [`HandOverRecord`] inside the `ImportRecord`. The backup is made in the state "marked",
@@ -12,17 +12,17 @@
 //!
 //! | journal  | state      | what happens                                                     | next state |
 //! |----------|------------|------------------------------------------------------------------|------------|
-//! | monolith | no move    | `imports hand-over` marks the jobs, and records the move         | marked     |
+//! | monolith | no move    | `imports hand-over` marks the items, and records the move         | marked     |
 //! | monolith | marked     | the backup is complete, and its number is recorded               | moved      |
 //! | monolith | marked     | the hand-over was interrupted, and the operator repeats it       | marked     |
 //! | monolith | marked     | the hand-over was interrupted, but the new application answers   | moved      |
 //! | monolith | marked     | a release with the module starts, which outdates any backup      | outdated   |
-//! | monolith | outdated   | `resume` in that release takes the marked jobs back              | no move    |
+//! | monolith | outdated   | `resume` in that release takes the marked items back              | no move    |
 //! | monolith | outdated   | the operator repeats `imports hand-over`                         | marked     |
-//! | monolith | moved      | the marked jobs are ended; a release with the module is refused  | moved      |
-//! | restored | marked     | `resume` in the new program adopts the marked jobs               | no move    |
+//! | monolith | moved      | the marked items are ended; a release with the module is refused  | moved      |
+//! | restored | marked     | `resume` in the new program adopts the marked items               | no move    |
 //! | restored | marked     | the monolith's program starts on the backup                      | taken back |
-//! | restored | taken back | `resume` in a release with the module keeps all jobs             | no move    |
+//! | restored | taken back | `resume` in a release with the module keeps all items             | no move    |
 //! | restored | taken back | `resume` in the new program is refused                           | taken back |
 //!
 //! # Modules
@@ -31,15 +31,15 @@
 //! - [`adoption`] is the step of `resume` that completes or undoes a move.
 //! - [`start_checks`] notices at the start of a node that the program does not fit the journal, as when the monolith is
 //!   started on the new application's backup.
-//! - [`jobs`] lists the open sagas and sends, and marks or ends them.
+//! - [`open_items`] lists the open sagas and jobs, and marks or ends them.
 //! - [`moving_aggregates`] finds the aggregates that leave with the module.
 //! - [`event_use`] finds the events that one side should import from the other after the move.
 
 mod adoption;
 pub(crate) mod event_use;
-mod jobs;
 pub(crate) mod move_out;
 mod moving_aggregates;
+mod open_items;
 mod start_checks;
 
 pub(crate) use self::adoption::adopt;
@@ -56,9 +56,9 @@ pub struct HandedOver {
     pub backup: Backup,
     /// The number of open sagas that go on in the new application.
     pub sagas: usize,
-    /// The number of sends that will run in the new application.
+    /// The number of jobs that will run in the new application.
     pub sends: usize,
-    /// The names of up to 100 named sends that stay here although their commands have moved. The new application cannot
+    /// The names of up to 100 named jobs that stay here although their commands have moved. The new application cannot
     /// replace or remove them.
     pub named_sends_left: Vec<String>,
 }

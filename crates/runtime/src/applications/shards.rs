@@ -15,7 +15,7 @@
 //! - [`rule`] keeps those parts on their shards, and refuses the undeclared ones.
 //! - [`dispatch`] routes a direct call (one whose caller waits for the answer) to the shard that owns its key.
 //! - [`passed_call`] preserves the caller's idempotency key and grants (permissions) when a shard passes a call on.
-//! - [`passed_job`] lets the sends and steps of other shards skip the edge layers (middleware such as authorization).
+//! - [`passed_work`] lets the jobs and steps of other shards skip the edge layers (middleware such as authorization).
 //! - [`identity`] checks at the start of a node that its journal is used for the same shard as before.
 //! - [`stored_streams`] checks at that start that the streams in the journal still belong to this shard.
 //! - [`survey`] checks all streams of a backup in the same way, for `events check`.
@@ -29,7 +29,7 @@ mod dispatch;
 pub(crate) mod identity;
 mod parts;
 pub(crate) mod passed_call;
-pub(crate) mod passed_job;
+pub(crate) mod passed_work;
 pub(crate) mod people;
 pub(crate) mod rule;
 pub(crate) mod saga_search;

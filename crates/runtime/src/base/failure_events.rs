@@ -5,7 +5,7 @@
 //!
 //! An event is recorded only if it is [wanted](crate::subscribers::is_failure_wanted), and only if no such event has
 //! [led to](crate::command::jobs::Cause::follows_failure) the failed work. Otherwise a subscriber that repeats a
-//! rejected send would run for ever.
+//! rejected job would run for ever.
 
 use std::str::FromStr;
 
@@ -66,9 +66,9 @@ pub struct DeliveryFailed {
     pub attempts: u32,
 }
 
-/// A send has ended without success.
+/// A job has ended without success.
 ///
-/// It is recorded once for each send, with the tenant, the principal and the correlation id of the sender. A send whose
+/// It is recorded once for each job, with the tenant, the principal and the correlation id of the sender. A job whose
 /// command is a saga has succeeded once that saga has begun. A failure that `or_else` takes records no event.
 ///
 /// A retry that fails again records no second event. The events are stored as JSON in the stream
@@ -91,20 +91,20 @@ pub struct DeliveryFailed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SendFailed {
-    /// The parts of the send's name, joined by `/`, such as `mail/7`; a UUID if the program has chosen no name.
+    /// The parts of the job's name, joined by `/`, such as `mail/7`; a UUID if the program has chosen no name.
     pub name: String,
     /// The tenant within which the name is stored.
     #[serde(default, rename = "tenant", skip_serializing_if = "Option::is_none")]
     pub(crate) name_owner: Option<String>,
     /// The name of the command.
     pub command: String,
-    /// How the send has ended.
+    /// How the job has ended.
     pub reason: SendFailure,
     /// The number of attempts.
     pub attempts: u32,
 }
 
-/// How a send has ended without success.
+/// How a job has ended without success.
 ///
 /// # Example
 /// ```
@@ -122,11 +122,12 @@ pub struct SendFailed {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum SendFailure {
-    /// The handler has rejected the command. The send is a dead letter, unless it has `ignore_rejection` or `keep_status`.
+    /// The handler has rejected the command. The job is a dead letter, unless it has `ignore_rejection` or
+    /// `keep_status`.
     Rejected,
-    /// The last attempt has failed. The send stays until it is retried or discarded.
+    /// The last attempt has failed. The job stays until it is retried or discarded.
     DeadLetter,
-    /// The time of `expires_after` has passed. The send is gone.
+    /// The time of `expires_after` has passed. The job is gone.
     Expired,
 }
 
@@ -158,7 +159,7 @@ impl DeliveryFailed {
 }
 
 impl SendFailed {
-    /// The failure of the send `name`, whose command is a `C`, for a test.
+    /// The failure of the job `name`, whose command is a `C`, for a test.
     pub fn of<C: Message>(name: &(impl StreamKey + ?Sized), reason: SendFailure) -> Self {
         Self {
             name: send_name(name),
@@ -169,12 +170,12 @@ impl SendFailed {
         }
     }
 
-    /// True if the command of the send is a `C`.
+    /// True if the command of the job is a `C`.
     pub fn is<C: Message>(&self) -> bool {
         self.command == C::NAME
     }
 
-    /// Parses the last part of the send's name: the 7 of `("mail", 7)`.
+    /// Parses the last part of the job's name: the 7 of `("mail", 7)`.
     ///
     /// # Errors
     /// When that part is no `K`.
@@ -192,9 +193,9 @@ impl SendFailed {
     }
 }
 
-/// The parts of `name`, escaped and joined as in the stored name of a send.
+/// The parts of `name`, escaped and joined as in the stored name of a job.
 pub(crate) fn send_name(name: &(impl StreamKey + ?Sized)) -> String {
-    // With an empty category, the name of a stream is a slash and the name of a send.
+    // With an empty category, the name of a stream is a slash and the name of a job.
     StreamName::new("", name).as_str().get(1..).unwrap_or_default().to_owned()
 }
 

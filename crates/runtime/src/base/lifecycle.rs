@@ -8,7 +8,7 @@
 //! | `STOPPED`  | [`Lifecycle::stop`]    |            | rejected  | rejected                | rejected          |
 //!
 //! "Calls of work in flight" are calls to the node from a running handler with a `Tx`, or from a running attempt at a
-//! delivery, a send or a saga's step. "Commands of peers" are commands that other nodes forward to this node.
+//! delivery, a job or a saga's step. "Commands of peers" are commands that other nodes forward to this node.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 

@@ -41,7 +41,7 @@ pub(crate) type Stopping<'a> = Option<BoxFuture<'a, ()>>;
 /// |---|---|---|
 /// | `StopExports` | new calls from other applications are refused; running ones finish | a separate `drain_wait` |
 /// | | the node rejects new calls, and `drain_wait` begins | |
-/// | `FinishDeliveries` | the running deliveries (see below), sends and saga steps finish | `drain_wait` |
+/// | `FinishDeliveries` | the running deliveries (see below), jobs and saga steps finish | `drain_wait` |
 /// | `FinishCommands` | the commands in flight finish | the rest of `drain_wait` |
 /// | | the node rejects the commands of its peers | |
 /// | `Release` | the leases are released, and then the leadership | set by each part |

@@ -30,7 +30,7 @@ pub(crate) trait ShardRule: Send + Sync {
     /// Admits a `tag` by which the program guards a decision or reads events.
     fn admit_tag(&self, tag: &Tag) -> Result<(), Fault>;
 
-    /// Admits the guards of a transaction, and its sends that have a name or a limit.
+    /// Admits the guards of a transaction, and its jobs that have a name or a limit.
     fn admit_staged(&self, staged: &Staged) -> Result<(), Fault>;
 
     fn admit_lease(&self, name: &str) -> Result<(), Fault>;

@@ -1,7 +1,7 @@
-//! Watches all background work of a node: subscribers, inboxes, outboxes, tables, projections, sends, schedules and
+//! Watches all background work of a node: subscribers, inboxes, outboxes, tables, projections, jobs, schedules and
 //! sagas.
 //!
-//! A *piece of work* is, for example, one subscriber or all sends of one command. Its *owner*, the runtime code that
+//! A *piece of work* is, for example, one subscriber or all jobs of one command. Its *owner*, the runtime code that
 //! drives it, holds a [`Work`]. Through that handle the owner runs the program's code, and reports whether there is
 //! anything to do, whether the work advances, and when it cannot reach something such as the journal or a broker. The
 //! supervisor enforces the time limit of an attempt, computes the backoff, detects crash loops, and provides findings
@@ -15,8 +15,8 @@
 //! - [`progress`] measures how long work has been *due* (has had something to do) without advancing, and [`ages`] finds
 //!   its oldest attempt.
 //! - [`suspects`] finds an item that crashes the process after every start.
-//! - [`streaks`] finds a send or a step that never succeeds.
-//! - [`hold`] lets an operator start a node without its jobs.
+//! - [`streaks`] finds a job or a step that never succeeds.
+//! - [`hold`] lets an operator start a node without its work items.
 //! - [`metrics`] exports how long each piece of work has not advanced, and the number of findings.
 
 mod ages;
@@ -51,7 +51,7 @@ use self::work::WorkState;
 use crate::Finding;
 use crate::base::telemetry::Profiler;
 
-/// The delays between the attempts at one item, such as an event, a send or a step.
+/// The delays between the attempts at one item, such as an event, a job or a step.
 pub(crate) const BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(100), Duration::from_secs(60));
 
@@ -63,7 +63,7 @@ pub(crate) struct Supervisor {
     host: Arc<dyn Host>,
     /// `limits.stall_wait`: work has stalled once it has been due for this long without advancing.
     stall_wait: Duration,
-    /// True if an operator has started the node with its jobs on [`hold`].
+    /// True if an operator has started the node with its work items on [`hold`].
     is_held: bool,
     suspects: Suspects,
     /// Each piece of work by its kind and name. The references are weak, so dropped work is not reported as stalled. An
@@ -103,12 +103,12 @@ impl Supervisor {
         Work(state)
     }
 
-    /// True if the jobs are on hold, so that none of them begins an attempt in this process.
+    /// True if the work items are on hold, so that none of them begins an attempt in this process.
     pub(crate) fn is_held(&self) -> bool {
         self.is_held
     }
 
-    /// The findings about jobs on hold, and about work that fails or has stalled.
+    /// The findings about work items on hold, and about work that fails or has stalled.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut found = Vec::new();
         if self.is_held {

@@ -1,4 +1,4 @@
-//! Measures where commands and jobs spend their time.
+//! Measures where commands and work items spend their time.
 //!
 //! The first group of modules produces timings and spans. A node without a
 //! [`NodeTracer`](catga_telemetry::NodeTracer) produces neither.
@@ -6,7 +6,7 @@
 //! - [`stopwatch`] times one command.
 //! - [`finished`] describes a command that has ended.
 //! - [`command_observer`] turns that description into metrics, a log line and spans.
-//! - [`jobs`] creates the span of an attempt at a delivery or a step.
+//! - [`work_span`] creates the span of an attempt at a delivery or a step.
 //! - [`metrics`] registers the metrics of the stages, and a few that every node has.
 //!
 //! The second group keeps data in memory, so that operators can ask a node about its recent calls.
@@ -18,7 +18,6 @@
 mod command_observer;
 mod finished;
 mod hot_streams;
-mod jobs;
 mod metrics;
 mod plain_call;
 mod profiler;
@@ -26,12 +25,12 @@ mod recorder;
 mod slow_commands;
 mod stages;
 mod stopwatch;
+mod work_span;
 
 pub(crate) use command_observer::CommandObserver;
 pub(crate) use finished::{CommandOrigin, CommandResult};
 pub use hot_streams::{Contended, Contention, HotStream};
 pub(crate) use hot_streams::{HotStreams, StreamWait};
-pub(crate) use jobs::job_span;
 pub(crate) use metrics::TelemetryMetrics;
 pub(crate) use plain_call::PlainCall;
 pub use profiler::{NodeProfile, PollTimes};
@@ -41,3 +40,4 @@ pub(crate) use slow_commands::{AnsweredCommand, SlowCommands};
 pub use slow_commands::{NotedCommand, NotedCommands};
 pub(crate) use stages::{PeerStages, Stage};
 pub(crate) use stopwatch::Stopwatch;
+pub(crate) use work_span::work_span;

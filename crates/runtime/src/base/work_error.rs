@@ -8,7 +8,7 @@ use super::error_texts::{ErrorTexts, ErrorWatch};
 use super::retry_hints::{Reason, RetryHints};
 use super::supervisor::Interrupted;
 
-/// Why an attempt has failed, whether at an event's delivery, an inbox's message, a send or a saga's step.
+/// Why an attempt has failed, whether at an event's delivery, an inbox's message, a job or a saga's step.
 #[derive(Clone, Debug)]
 pub(crate) struct WorkError {
     /// The error and its causes. The text is only for display, and may be encrypted or shortened. Retry decisions use

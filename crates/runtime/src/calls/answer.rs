@@ -33,7 +33,7 @@ pub(crate) enum Said {
     Reply(Bytes),
     Rejection(EncodedRejection),
     Fault(Fault),
-    /// The job has not run, and never will.
+    /// The work item has not run, and never will.
     Withdrawn,
     /// The callee refuses a repeated call, because its handler takes no `Tx` and so might run twice.
     NotRepeated,
@@ -46,7 +46,7 @@ pub(crate) struct CallAnswer {
     /// The position of the effect that recorded the answer under the call's idempotency key. `None` if the answer is
     /// not recorded, so that repeating the call may get a different one.
     pub(crate) recorded_at: Option<Position>,
-    /// If a job has begun a saga, the offset of the saga's first effect. The answer may be recorded much later.
+    /// If a work item has begun a saga, the offset of the saga's first effect. The answer may be recorded much later.
     pub(crate) saga_begun: Option<u64>,
     /// True if the handler takes no `Tx`. Such a handler may have changed something even if it has failed.
     pub(crate) is_external: bool,
@@ -54,8 +54,8 @@ pub(crate) struct CallAnswer {
     pub(crate) has_side_effects: bool,
     /// If the call began a saga, the events which that saga has received. The caller's later sagas must skip them.
     pub(crate) got: GotEvents,
-    /// Set if the handler ran and failed. A duration above zero postpones the caller's job without using up one of its
-    /// attempts. Zero means that the failure counts as a normal attempt.
+    /// Set if the handler ran and failed. A duration above zero postpones the caller's work item without using up one
+    /// of its attempts. Zero means that the failure counts as a normal attempt.
     pub(crate) postponed: Option<Duration>,
 }
 

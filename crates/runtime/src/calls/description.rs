@@ -32,8 +32,8 @@ pub(crate) struct Description {
     pub(crate) restored_from: Vec<catga_vocabulary::Position>,
     /// Retention may have removed the callee's events up to this offset, but no later ones.
     pub(crate) forgotten_upto: u64,
-    /// For each module that has moved out of the callee, the position at which its open jobs were marked as moving. The
-    /// backup for that move was made at a later position.
+    /// For each module that has moved out of the callee, the position at which its open work items were marked as
+    /// moving. The backup for that move was made at a later position.
     pub(crate) handed_over: Vec<catga_vocabulary::Position>,
     /// The callee's `limits.deadline`.
     pub(crate) deadline_ms: u64,

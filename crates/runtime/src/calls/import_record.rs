@@ -1,8 +1,8 @@
 //! The record `catga.agenda/import/APPLICATION`, in which the journal of a caller remembers one callee.
 //!
-//! The record holds the secret from which the idempotency keys of jobs are derived. After the callee's first answer,
-//! the record is *bound*: it also holds the incarnation of the callee's journal. From then on, jobs go only to that
-//! journal or to a restore of it.
+//! The record holds the secret from which the idempotency keys of work items are derived. After the callee's first
+//! answer, the record is *bound*: it also holds the incarnation of the callee's journal. From then on, items go only to
+//! that journal or to a restore of it.
 //!
 //! The record also says which of the callee's events are copied, and whether the callee was once a module of this
 //! application.
@@ -26,10 +26,10 @@ const BIND_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ImportRecord {
-    /// Makes the keys of jobs impossible to guess. It never changes once the callee has answered.
+    /// Makes the keys of work items impossible to guess. It never changes once the callee has answered.
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) secret: Vec<u8>,
-    /// The incarnation of the callee that jobs and reads are meant for; `None` until it has answered once.
+    /// The incarnation of the callee that work items and reads are meant for; `None` until it has answered once.
     #[prost(fixed64, optional, tag = "2")]
     pub(crate) incarnation: Option<u64>,
     /// One entry for each event type that any release has copied from the callee: its names, separated by spaces.
@@ -54,7 +54,7 @@ pub(crate) struct ImportRecord {
 /// Describes the move of a module from this application into the callee. `imports hand-over` begins such a move.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HandOverRecord {
-    /// This field and `marked_at` form the position at which the module's open jobs were marked as moving.
+    /// This field and `marked_at` form the position at which the module's open work items were marked as moving.
     #[prost(fixed64, tag = "1")]
     pub(crate) incarnation: u64,
     #[prost(uint64, tag = "2")]
@@ -63,7 +63,7 @@ pub(crate) struct HandOverRecord {
     #[prost(string, repeated, tag = "3")]
     pub(crate) commands_left: Vec<String>,
     /// The number of the backup from which the new application starts; `None` until that backup is made. Once it is
-    /// made, the marked jobs are ended in this journal.
+    /// made, the marked work items are ended in this journal.
     ///
     /// Zero means that the move was interrupted before it recorded the number, but that the new application turned out
     /// to be restored from the backup.
@@ -91,7 +91,7 @@ impl ImportRecord {
         StreamName::from_stored([PREFIX, application].concat())
     }
 
-    /// True if the record of `application` is not bound yet, which implies that no job has been sent to that
+    /// True if the record of `application` is not bound yet, which implies that no work item has been sent to that
     /// application.
     pub(crate) async fn has_never_answered(
         journal: &dyn Journal,
@@ -102,7 +102,7 @@ impl ImportRecord {
 
     /// The import records of all releases, past and present. Each is named after the imported application.
     pub(crate) async fn all(journal: &dyn Journal) -> Result<Vec<ScannedRecord<Self>>, Fault> {
-        // A custom `Journal` may lack the clock that jobs need. Such a journal cannot list records either.
+        // A custom `Journal` may lack the clock that work items need. Such a journal cannot list records either.
         if journal.time_ms().is_none() {
             return Ok(Vec::new());
         }

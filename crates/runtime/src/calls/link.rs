@@ -10,11 +10,11 @@
 //! | up | down | a call with a timeout of at least [`PATIENCE`] ends without any response |
 //! | down | up | any call gets a response |
 //!
-//! While the callee is down, jobs (sends and saga steps) wait at its [`Gate`]. The attempts that are still made, such
-//! as those of a job with its own `Retry`, time out early. Once it has been down for [`RESTART_TIME`], direct calls
-//! fail early too.
+//! While the callee is down, work items (jobs and saga steps) wait at its [`Gate`]. The attempts that are still made,
+//! such as those of an item with its own `Retry`, time out early. Once it has been down for [`RESTART_TIME`], direct
+//! calls fail early too.
 //!
-//! A *direct* call is no job: it is a command or a query whose answer the calling code awaits.
+//! A *direct* call is no item: it is a command or a query whose answer the calling code awaits.
 
 mod attempts;
 mod builtin_queries;
@@ -50,9 +50,9 @@ const PROBE_TIME: Duration = Duration::from_millis(500);
 
 /// How many of the callee's nodes are worth trying, given that the transport may send each request to another node.
 ///
-/// A direct call sends at most this many probes to a callee that is down. A job suspects that the callee is down after more
-/// than this many failed requests. This number also limits a job's retries when the callee says that an earlier attempt
-/// still runs (`Said::NotRepeated`).
+/// A direct call sends at most this many probes to a callee that is down. A work item suspects that the callee is down
+/// after more than this many failed requests. This number also limits an item's retries when the callee says that an
+/// earlier attempt still runs (`Said::NotRepeated`).
 const NODES_TRIED: u32 = 3;
 
 /// How long a healthy callee may take to respond. It is used in five ways:
@@ -65,7 +65,8 @@ const NODES_TRIED: u32 = 3;
 /// - [`Link::describe`] has twice this time as its timeout.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// At most this many jobs keep trying a callee that seems down. The others are postponed, which frees their workers.
+/// At most this many work items keep trying a callee that seems down. The others are postponed, which frees their
+/// workers.
 const PROBING_MAX: usize = 16;
 
 /// The connection of this node to one imported application, with its limits and its state.
@@ -87,11 +88,11 @@ pub(crate) struct Link {
     /// A lock that a direct command holds while it stores the callee's incarnation in the
     /// [import record](super::import_record). If many commands arrive before the first answer, only one does that work.
     pub(super) binding: Semaphore,
-    /// Limits the jobs that keep a call open while they wait for a saga at the callee, to half of [`OPEN_MAX`].
+    /// Limits the work items that keep a call open while they wait for a saga at the callee, to half of [`OPEN_MAX`].
     pub(super) waiting: Semaphore,
     /// The same limit as `waiting`, for direct commands.
     pub(super) waiting_callers: Semaphore,
-    /// Limits the jobs that keep trying a callee that seems down, to [`PROBING_MAX`].
+    /// Limits the work items that keep trying a callee that seems down, to [`PROBING_MAX`].
     probing: Semaphore,
     hedging: Hedging,
     /// The callee's deadline for a handler with a `Tx`, in milliseconds; zero if unknown.
@@ -100,7 +101,7 @@ pub(crate) struct Link {
     seen: Mutex<SeenPosition>,
     /// Since when the callee has been silent; `None` while it is up.
     down_since: Mutex<Option<Duration>>,
-    /// Tells the scheduler whether jobs may call the callee.
+    /// Tells the scheduler whether work items may call the callee.
     pub(crate) gate: Arc<Gate>,
     /// Wakes the task that watches the import (`applications/imports/watch.rs`) when the callee may have gone down,
     /// come back or been restored.
@@ -215,7 +216,7 @@ impl Link {
 
     /// Returns the timeout for a direct call that asks for `within`.
     ///
-    /// If the callee is down and the call comes from the handler of a delivery, a send or a step, the timeout is capped
+    /// If the callee is down and the call comes from the handler of a delivery, a job or a step, the timeout is capped
     /// at [`PATIENCE`]. That handler then fails early, and its work is postponed.
     pub(crate) fn patience(&self, within: Duration) -> Duration {
         if CallSite::current() == CallSite::Attempt && self.is_down() {

@@ -1,9 +1,9 @@
 //! Checks before the first call that the journals of a caller and its callee fit together.
 //!
-//! This matters when a module moves into an application of its own. `imports hand-over` marks the module's open jobs
-//! and makes a backup, from which the new application is restored. With any other backup, or with none, a job would run
-//! on both sides or on neither. To tell these cases apart, the check looks at the backups from which each journal was
-//! restored.
+//! This matters when a module moves into an application of its own. `imports hand-over` marks the module's open work
+//! items and makes a backup, from which the new application is restored. With any other backup, or with none, an item
+//! would run on both sides or on neither. To tell these cases apart, the check looks at the backups from which each
+//! journal was restored.
 //!
 //! This file also records that a move was undone. At the callee, it checks that the journal is the one that the caller
 //! knows.
@@ -24,7 +24,7 @@ fn taken_back_key() -> StreamName {
 }
 
 /// If the move of a module was undone in this journal, returns the incarnation that began the move. This journal has
-/// then run the jobs of both sides.
+/// then run the work items of both sides.
 pub(crate) async fn taken_back(journal: &dyn Journal) -> Result<Option<u64>, Fault> {
     Ok(read(journal, &taken_back_key()).await?.map(|(_, incarnation)| incarnation))
 }
@@ -34,7 +34,7 @@ pub(crate) fn take_back(hand_over: &HandOverRecord, writes: &mut Writes) {
     writes.put(taken_back_key(), encode(&hand_over.incarnation));
 }
 
-/// For each module that has moved out of this application, the position at which its open jobs were marked.
+/// For each module that has moved out of this application, the position at which its open work items were marked.
 pub(crate) async fn handed_over(journal: &dyn Journal) -> Result<Vec<Position>, Fault> {
     let records = ImportRecord::all(journal).await?.into_iter();
     Ok(records.filter_map(|import| Some(import.record.hand_over?.position())).collect())
@@ -63,8 +63,8 @@ fn has_backup_of(restores: &[Position], incarnation: u64) -> bool {
     restores.iter().any(|backup| backup.incarnation == incarnation)
 }
 
-/// Fails if a job could run on both sides or on neither, or if an event would be missed. Otherwise returns the offset
-/// up to which both journals have the same history, which is zero unless a module has moved.
+/// Fails if a work item could run on both sides or on neither, or if an event would be missed. Otherwise returns the
+/// offset up to which both journals have the same history, which is zero unless a module has moved.
 ///
 /// `hand_over` is set if the module has moved from this application to the `callee`.
 pub(super) async fn check(
@@ -121,7 +121,8 @@ pub(super) async fn check(
         return Ok(common);
     }
 
-    // No module has moved. Fail now if one should have, because no move is possible once the first job has been sent.
+    // No module has moved. Fail now if one should have, because no move is possible once the first work item has been
+    // sent.
     link.check_first_copy(journal).await?;
     let has_common_ancestor =
         callee.restored_from.iter().any(|backup| is_own_or_ancestor(backup.incarnation));

@@ -21,8 +21,8 @@ const BYTES_PER_CALL: usize = 4 << 10;
 pub(super) enum CallKind {
     /// A command or a query whose answer the calling code awaits.
     Direct,
-    /// A send or a step.
-    Job,
+    /// A job or a step.
+    Work,
     /// Catga's own queries for the callee's events and for its description.
     Polling,
 }
@@ -38,7 +38,7 @@ impl CallKind {
     pub(super) fn of(request: &CallRequest) -> Self {
         let is_polling = [Roster::CONTRACT, Roster::LONG_POLL].contains(&&*request.name);
         match request.headers.get(header::JOB_SINCE) {
-            Some(_) => Self::Job,
+            Some(_) => Self::Work,
             None if is_polling => Self::Polling,
             None => Self::Direct,
         }

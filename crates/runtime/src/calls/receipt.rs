@@ -1,15 +1,16 @@
-//! Records on both sides of a call which job has run, so that a restore of one side can be compared with the other.
+//! Records on both sides of a call which work item has run, so that a restore of one side can be compared with the
+//! other.
 //!
-//! A [`Receipt`] names a job (a send, a step or a compensation), and has a position of the *other* side's journal:
+//! A [`Receipt`] names an item (a job, a step or a compensation), and has a position of the *other* side's journal:
 //!
 //! | side | key of the record | written by | its position |
 //! |---|---|---|---|
-//! | callee | `catga.agenda/receipt/CALLER/from/INCARNATION` | the job's first effect | the caller's, at the attempt |
-//! | caller | `catga.agenda/receipt/CALLEE/to/INCARNATION` | the effect that ends a send | the callee's effect |
+//! | callee | `catga.agenda/receipt/CALLER/from/INCARNATION` | the item's first effect | the caller's, at the attempt |
+//! | caller | `catga.agenda/receipt/CALLEE/to/INCARNATION` | the effect that ends a job | the callee's effect |
 //!
 //! A step needs no receipt at the caller, since its event `Settled` has the position of the answer.
 //!
-//! Each receipt overwrites the one before it, so the state of the journal does not grow with the jobs. The history
+//! Each receipt overwrites the one before it, so the state of the journal does not grow with the items. The history
 //! keeps the overwritten values, and [`ReceiptScan`] reads them from there. The current records tell with which
 //! incarnations of the other journal there were calls, and where the last of those calls is.
 
@@ -28,14 +29,14 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
 const PREFIX: &str = "catga.agenda/receipt/";
 
-/// A callee ignores a longer header. The longest names of sagas and sends fit several times.
+/// A callee ignores a longer header. The longest names of sagas and jobs fit several times.
 const HEADER_BYTES_MAX: usize = 8192;
 
 /// The incarnation in the receipts of a caller whose journal is in memory. Such a journal has no backup to be compared
 /// with, and each of its starts would otherwise leave another record at the callee.
 pub(crate) const IN_MEMORY: u64 = 0;
 
-/// Names a job between two applications. It is stored, and is the value of the header `SENDER`.
+/// Names a work item between two applications. It is stored, and is the value of the header `SENDER`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Receipt {
     /// This field and `offset` form a position in the journal of the other application.
@@ -43,13 +44,13 @@ pub(crate) struct Receipt {
     pub(crate) incarnation: u64,
     #[prost(uint64, tag = "2")]
     pub(crate) offset: u64,
-    /// The name of the send, or that of the saga as `COMMAND/KEY[/PRINCIPAL]`.
+    /// The name of the job, or that of the saga as `COMMAND/KEY[/PRINCIPAL]`.
     #[prost(string, tag = "3")]
     pub(crate) name: String,
-    /// The command that the job has called.
+    /// The command that the work item has called.
     #[prost(string, tag = "4")]
     pub(crate) command: String,
-    /// The number of the step within its run; `None` for a send.
+    /// The number of the step within its run; `None` for a job.
     #[prost(uint32, optional, tag = "5")]
     pub(crate) step: Option<u32>,
     #[prost(bool, tag = "6")]
@@ -57,12 +58,13 @@ pub(crate) struct Receipt {
     /// The run of the saga, which `saga.again` raises.
     #[prost(uint64, tag = "7")]
     pub(crate) run: u64,
-    /// The hash of the job's [origin](super::JobCall::origin). A job that is repeated after a restore has the same.
+    /// The hash of the work item's [origin](super::WorkCall::origin). An item that is repeated after a restore has the
+    /// same.
     #[prost(fixed64, tag = "8")]
     pub(crate) origin: u64,
 }
 
-/// Whether a receipt is about a job of the other application, or about a send to it.
+/// Whether a receipt is about a work item of the other application, or about a job to it.
 #[derive(Clone, Copy)]
 pub(crate) enum Direction {
     From,
@@ -146,15 +148,15 @@ impl Receipt {
         headers.set(header::SENDER, self.to_text());
     }
 
-    /// The record for the job of `caller` that has these `headers`. `None` if the caller names no sender. A malformed
-    /// header does not fail the job, since a receipt is only for operators.
+    /// The record for the work item of `caller` that has these `headers`. `None` if the caller names no sender. A
+    /// malformed header does not fail the item, since a receipt is only for operators.
     pub(crate) fn of_request(caller: &str, headers: &Headers) -> Option<Arc<ReceiptRecord>> {
         let text = headers.get(header::SENDER).filter(|text| text.len() <= HEADER_BYTES_MAX)?;
         Some(Arc::new(Self::from_text(text)?.record(Direction::From, caller)))
     }
 
-    /// If `effect` is the first one of another application's job, returns that application and the receipt. The search
-    /// for the effect must have used [`label`](Self::label).
+    /// If `effect` is the first one of another application's work item, returns that application and the receipt. The
+    /// search for the effect must have used [`label`](Self::label).
     pub(crate) fn of_caller(effect: &EffectOutline) -> Option<(&str, Self)> {
         effect.records.iter().find_map(|record| {
             let (caller, _) = record.key.as_str().strip_prefix(PREFIX)?.split_once("/from/")?;
@@ -190,7 +192,7 @@ impl<'a> ReceiptScan<'a> {
         Self { journal, search, effects_max: u64::MAX }
     }
 
-    /// The next receipt; `None` at the end of the scan. It skips rejected jobs, which have changed nothing.
+    /// The next receipt; `None` at the end of the scan. It skips rejected work items, which have changed nothing.
     pub(crate) async fn next(&mut self) -> Result<Option<FoundReceipt>, Fault> {
         while !self.search.is_done() && self.search.examined < self.effects_max {
             // The scan may cover the whole journal, and must not keep other tasks from running.

@@ -63,10 +63,11 @@ pub(crate) fn new(name: &str, version: u32, body: Bytes, context: &Context) -> C
     CallRequest { name: name.to_owned(), headers, body }
 }
 
-/// Fails if another application runs the job `command`, and would refuse the principal or the tenant in `context`.
+/// Fails if another application runs the work item `command`, and would refuse the principal or the tenant in
+/// `context`.
 ///
-/// Check this before the job is recorded. The callee would refuse its withdrawal too, so nothing could end the job.
-pub(crate) fn check_names_of_job(
+/// Check this before the item is recorded. The callee would refuse its withdrawal too, so nothing could end the item.
+pub(crate) fn check_names_of_work(
     commands: &Commands,
     command: &EncodedCommand,
     context: &Context,
@@ -118,13 +119,13 @@ pub(crate) struct CallHeaders {
     pub(crate) level: ReadLevel,
     /// True if an earlier attempt of this command may have arrived.
     pub(crate) is_repeated: bool,
-    /// For a job (a send or a saga step): a wall-clock timestamp in ms, taken before its first attempt. `None` for a
-    /// direct call.
-    pub(crate) job_since: Option<u64>,
+    /// For a work item (a job or a saga step): a wall-clock timestamp in ms, taken before its first attempt. `None` for
+    /// a direct call.
+    pub(crate) work_since: Option<u64>,
     pub(crate) is_withdrawal: bool,
-    /// True for a send that must not begin any more.
+    /// True for a job that must not begin any more.
     pub(crate) has_expired: bool,
-    /// The job's own time limit for this attempt.
+    /// The work item's own time limit for this attempt.
     pub(crate) time_limit: Option<Duration>,
     pub(crate) waits_for_saga: bool,
     /// True if the callee should wait at most a moment for the saga that this request begins. The caller asks again
@@ -168,7 +169,7 @@ impl CallHeaders {
             level: parsed(headers, header::READ, "`local`, `session` or `linearizable`", level)?
                 .unwrap_or(ReadLevel::Linearizable),
             is_repeated: flag(header::REPEATED)?,
-            job_since: parsed(headers, header::JOB_SINCE, "milliseconds", |text| {
+            work_since: parsed(headers, header::JOB_SINCE, "milliseconds", |text| {
                 text.parse().ok()
             })?,
             is_withdrawal: flag(header::WITHDRAW)?,
@@ -178,20 +179,20 @@ impl CallHeaders {
             is_brief: flag(header::BRIEF)?,
             incarnation: parsed(headers, header::INCARNATION, "a hexadecimal number", hex)?,
         };
-        read.check_job().map(|()| read)
+        read.check_work().map(|()| read)
     }
 
-    /// True for a job, and for a direct call made by the handler of a delivery, a send or a step.
+    /// True for a work item, and for a direct call made by the handler of a delivery, a job or a step.
     pub(crate) fn is_background(&self) -> bool {
-        self.job_since.is_some() || self.cause.is_some()
+        self.work_since.is_some() || self.cause.is_some()
     }
 
-    /// Checks the headers of a job. The jobs of all callers share one namespace of idempotency keys, so each key must
-    /// be a hash that no other caller can guess.
-    fn check_job(&self) -> Result<(), Fault> {
+    /// Checks the headers of a work item. The items of all callers share one namespace of idempotency keys, so each key
+    /// must be a hash that no other caller can guess.
+    fn check_work(&self) -> Result<(), Fault> {
         let is_hash =
             |key: &str| key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit());
-        match (self.job_since, self.context.key.as_deref()) {
+        match (self.work_since, self.context.key.as_deref()) {
             (Some(_), key) if !key.is_some_and(is_hash) => {
                 Err(malformed(header::KEY, "64 hexadecimal digits for a job"))
             }

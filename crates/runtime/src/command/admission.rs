@@ -19,7 +19,7 @@
 //! - [`stored_shapes`] recognizes a retry that has new fields with their defaults.
 //! - [`saga_keys`] and [`moved_commands`] recognize a retry after a release has changed or moved the handler.
 //! - [`former_keys`] finds a key that an earlier release has recorded under another owner.
-//! - [`job_keys`] defines the keys under which this application records the jobs of other applications.
+//! - [`work_keys`] defines the keys under which this application records the work items of other applications.
 //!
 //! Shedding load:
 //!
@@ -32,7 +32,6 @@ mod backlog;
 pub(crate) mod call_context;
 pub(crate) mod former_keys;
 mod in_flight;
-pub(crate) mod job_keys;
 mod key_retention;
 mod lookup;
 mod moved_commands;
@@ -44,6 +43,7 @@ pub(crate) mod saga_keys;
 pub(crate) mod stored_shapes;
 mod throttle;
 mod throughput_meter;
+pub(crate) mod work_keys;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! Balanced execution: any node runs handlers, and the leader only orders their effects, by appending them to the log.
 //!
 //! Balanced nodes may have different services. So each node tells its peers what it can run, and all nodes derive from
-//! these announcements where each subscriber and each job runs. `docs/internals/balanced.md` describes the path of a
-//! command.
+//! these announcements where each subscriber and each work item runs. `docs/internals/balanced.md` describes the path
+//! of a command.
 //!
 //! 1. [`announcement`] lists what one node can run.
 //! 2. [`polling`] exchanges announcements with all members.
 //! 3. [`directory`] stores the announcements, and answers questions such as "which peer has this handler?".
-//! 4. [`ownership`] assigns each subscriber, schedule, send and saga to one node.
+//! 4. [`ownership`] assigns each subscriber, schedule, job and saga to one node.
 //! 5. [`leader_head`] tracks the leader's applied offset and journal time on a follower.
 
 mod announcement;
@@ -27,7 +27,7 @@ use catga_vocabulary::NodeName;
 
 use crate::base::context::NodeContext;
 use crate::command::forward::RequestBatcher;
-use crate::command::jobs::SendCount;
+use crate::command::jobs::JobCount;
 
 /// The state that only a balanced node has.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub(crate) struct Balance {
     pub(crate) effects: Arc<RequestBatcher>,
 }
 
-/// Knows which subscribers and jobs this node *owns* (runs for the whole cluster), and what its peers can run.
+/// Knows which subscribers and work items this node *owns* (runs for the whole cluster), and what its peers can run.
 ///
 /// Every node has a `Balancer`. A node that is not balanced owns all work while it leads, and none otherwise.
 #[derive(Debug)]
@@ -50,8 +50,8 @@ pub(crate) struct Balancer {
     pub(super) node: Arc<NodeContext>,
     /// `Some` on a balanced node, which runs handlers even as a follower.
     pub(crate) balance: Option<Balance>,
-    /// The estimated number of waiting sends. The leader reports its estimate in each head, and followers adopt it.
-    sends: Arc<SendCount>,
+    /// The estimated number of waiting jobs. The leader reports its estimate in each head, and followers adopt it.
+    sends: Arc<JobCount>,
 }
 
 impl Balancer {
@@ -60,7 +60,7 @@ impl Balancer {
     pub(super) fn new(
         node: Arc<NodeContext>,
         own: Option<Announcement>,
-        sends: Arc<SendCount>,
+        sends: Arc<JobCount>,
     ) -> Self {
         let balance = node.peers.as_ref().zip(own).map(|(peers, own)| {
             let batcher = || RequestBatcher::new(node.host.clone(), peers.clone());

@@ -1,11 +1,11 @@
-//! Finds the handler of a command by its name, for the commands that a job runs.
+//! Finds the handler of a command by its name, for the commands that a work item runs.
 //!
-//! A send, a schedule, a saga's step and an inbox have only the name of a command and its encoded payload. The
+//! A job, a schedule, a saga's step and an inbox have only the name of a command and its encoded payload. The
 //! [`Catalog`] says how such a command runs, and whether this build can decode it. This file has the lookups.
 //!
 //! - [`entry`] declares what the catalog holds for one command.
 //! - [`registration`] adds the commands while the node is built, when their Rust types are still known.
-//! - [`joined_handler`] is the trait through which a job runs a handler that takes a `Tx`.
+//! - [`joined_handler`] is the trait through which an item runs a handler that takes a `Tx`.
 
 mod entry;
 mod joined_handler;
@@ -23,17 +23,17 @@ use self::entry::ReplyFromJson;
 pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler};
 pub(crate) use self::joined_handler::{JoinedError, JoinedHandler, JoinedHandlers};
 use super::stored::StoredCommand;
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::shard_rule::ShardRule;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::Commands;
 use crate::command::releases::Releases;
 use crate::command::releases::catalog::AnswerTypes;
 
-/// The result of one attempt at a send or a step.
-pub(crate) type AttemptResult = Result<StepResult, JobError>;
+/// The result of one attempt at a job or a step.
+pub(crate) type AttemptResult = Result<StepResult, AttemptFailure>;
 
-/// All commands that the jobs of this node can run, by name.
+/// All commands that the work items of this node can run, by name.
 #[derive(Default)]
 pub(crate) struct Catalog {
     entries: BTreeMap<&'static str, CatalogEntry>,
@@ -44,7 +44,7 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    /// The entry of the command `name`. The error text is meant to be stored in the job's record.
+    /// The entry of the command `name`. The error text is meant to be stored in the work item's record.
     pub(crate) fn get(&self, name: &str) -> Result<&CatalogEntry, String> {
         self.entries
             .get(name)
@@ -144,7 +144,7 @@ impl Catalog {
         command: &StoredCommand,
     ) -> Result<(&CatalogEntry, Bytes), String> {
         let entry = self.get(&command.name)?;
-        // Decoding runs the program's code, whose panic must fail only this job.
+        // Decoding runs the program's code, whose panic must fail only this work item.
         let checked = catch_unwind(AssertUnwindSafe(|| {
             let payload = entry.schemas.payload_of(command)?;
             (entry.check)(&payload).map(|()| (entry, payload))

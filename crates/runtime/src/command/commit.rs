@@ -22,7 +22,7 @@ use catga_journal::{Committed, Pending, Role};
 use catga_vocabulary::{AttemptId, Condition, Context, Fault, MessageId, NewEvent, Outcome};
 
 pub(crate) use self::internal_effect::InternalEffect;
-pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
+pub(crate) use self::writes::{JoinedWork, Writes, changed_meanwhile};
 use crate::base::context::NodeContext;
 use crate::base::telemetry::Stage;
 use crate::command::admission::call_context::metadata;
@@ -33,7 +33,7 @@ use crate::command::ids::MessageIds;
 use crate::command::read_models::Holds;
 use crate::command::releases::Releases;
 
-/// If the call is a send or a step of another application, makes `effect` name that job and its caller.
+/// If the call is a job or a step of another application, makes `effect` name that work item and its caller.
 pub(crate) fn add_receipt(context: &Context, effect: &mut Effect) {
     if let Some(receipt) = &context.receipt {
         let value = Some(receipt.value.clone());

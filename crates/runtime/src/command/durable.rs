@@ -17,7 +17,7 @@
 //! Commands that arrive already encoded skip the edge layers, and enter elsewhere:
 //!
 //! - [`untyped_dispatch`] runs a command that a peer has forwarded.
-//! - [`joined`] runs the command of a send, of a saga's step or of an inbox.
+//! - [`joined`] runs the command of a job, of a saga's step or of an inbox.
 //!
 //! [`versions`] converts the payloads of other releases, and [`faults`] builds the errors of this module.
 //!

@@ -1,7 +1,7 @@
 //! Turns the `Tx` of a command or of a subscriber into the events, records and conditions of an effect.
 //!
 //! [`from_tx`] is the list of the rules that apply to every transaction, and a new rule belongs there. For example,
-//! after `tx.append(…)` and `tx.send(…)` it checks that the stream may get the event, and adds the record of the send.
+//! after `tx.append(…)` and `tx.send(…)` it checks that the stream may get the event, and adds the record of the job.
 //!
 //! - [`author`] declares what differs between a command and the delivery of an event to a subscriber.
 //! - [`rules`] has the steps of `from_tx` that need more than a line or two.
@@ -16,7 +16,7 @@ use catga_vocabulary::{AggregateState, StreamName, Tx};
 pub(crate) use self::author::{Author, HandlerRun};
 use super::indexes::Indexes;
 use crate::command::commit::Writes;
-use crate::command::jobs::SendOrigin;
+use crate::command::jobs::JobOrigin;
 use crate::command::people::keys::people_added;
 use crate::command::read_models::check_required;
 use crate::command::streams::{boundary_writes, not_ended};
@@ -56,7 +56,7 @@ pub(crate) async fn from_tx<A: Author>(
         Box::pin(commands.streams.tenants.admit_writes(tx)).await?;
     }
 
-    // Shards: a guard sees only the events of this shard, and the name of a send applies only here.
+    // Shards: a guard sees only the events of this shard, and the name of a job applies only here.
     if let Some(rule) = &commands.node.copied.of_shard {
         tx.with_staged(|staged| rule.admit_staged(staged))?;
     }
@@ -68,8 +68,8 @@ pub(crate) async fn from_tx<A: Author>(
 
     author.admit_tx(tx).await?;
 
-    // Replaced sends: a named send takes the place of the waiting send of that name. Look up the old send's cause (the
-    // event or command that has led to it), which the new send records.
+    // Replaced jobs: a named job takes the place of the waiting job of that name. Look up the old job's cause (the
+    // event or command that has led to it), which the new job records.
     let mut replaced = None;
     if run.has_succeeded && tx.has_named_sends() {
         replaced = Some(Box::pin(rules::find_replaced(run, tx, author)).await?);
@@ -137,9 +137,9 @@ pub(crate) async fn from_tx<A: Author>(
         rules::join(boundary_writes(commands, &staged.boundaries), &mut writes);
     }
 
-    // Sends: the records that add and remove them.
+    // Jobs: the records that add and remove them.
     if !staged.sends.is_empty() {
-        let origin = SendOrigin { context, ..author.send_origin(replaced.as_ref()) };
+        let origin = JobOrigin { context, ..author.send_origin(replaced.as_ref()) };
         rules::join(commands.send_writes(&staged.sends, &origin)?, &mut writes);
     }
 

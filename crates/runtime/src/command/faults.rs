@@ -105,10 +105,10 @@ pub(crate) fn too_late() -> Fault {
     )
 }
 
-/// Adds advice to the fault if a job's command has missed its deadline. The advice names `limits.deadline`, since a
-/// job's deadline comes from that setting and not from a caller. Any other fault is returned as it is.
+/// Adds advice to the fault if a work item's command has missed its deadline. The advice names `limits.deadline`, since
+/// an item's deadline comes from that setting and not from a caller. Any other fault is returned as it is.
 #[cold]
-pub(crate) fn with_remedy_for_job(fault: Fault) -> Fault {
+pub(crate) fn with_remedy_for_work(fault: Fault) -> Fault {
     if fault.code() != FaultCode::DeadlineBeforeStart {
         return fault;
     }

@@ -7,7 +7,7 @@
 //! incarnation. So the events up to offset 100 keep their keys and ids after the restore. And a new event at offset 101
 //! never gets the keys and ids of the lost event that had that offset.
 //!
-//! This file also tells whether an operator has resumed the jobs since the last restore.
+//! This file also tells whether an operator has resumed the work items since the last restore.
 
 use std::path::Path;
 
@@ -107,7 +107,7 @@ impl Lineage {
     }
 }
 
-/// True if an operator has resumed the restored jobs since the last restore, that is, in the current incarnation.
+/// True if an operator has resumed the restored work items since the last restore, that is, in the current incarnation.
 pub(crate) async fn is_resumed(journal: &dyn Journal) -> Result<bool, Fault> {
     let resumed = read::<u64>(journal, &StreamName::from_stored(RESUMED)).await?;
     Ok(resumed.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))

@@ -1,4 +1,4 @@
-//! Keeps this node's in-memory copy of the pauses that operators have set. Schedules, subscribers and sends consult the
+//! Keeps this node's in-memory copy of the pauses that operators have set. Schedules, subscribers and jobs consult the
 //! [`PauseGate`] before each attempt, and do not run while they are paused.
 //!
 //! The journal stores all pauses in one record. That record stays small, since a program declares only a limited number
@@ -34,7 +34,7 @@ pub enum Pausable {
     Schedule,
     /// A subscriber of recorded events, an outbox or an inbox.
     Subscriber,
-    /// All sends of a command.
+    /// All jobs of a command.
     Sends,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct PauseRecord {
     pub(crate) pauses: Vec<StoredPause>,
 }
 
-/// The latest pause of one schedule, one subscriber, or the sends of one command.
+/// The latest pause of one schedule, one subscriber, or the jobs of one command.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredPause {
     /// The kind of the work, as [`Pausable::as_str`] names it.
@@ -102,7 +102,7 @@ impl PauseRecord {
         pause.is_active().then_some(pause.since_ms)
     }
 
-    /// True if a schedule or the sends of a command are paused in the `earlier` record, and no longer in this one.
+    /// True if a schedule or the jobs of a command are paused in the `earlier` record, and no longer in this one.
     fn resumes_sends_or_schedule(&self, earlier: &Self) -> bool {
         let mut paused_earlier = earlier.pauses.iter().filter(|pause| pause.is_active());
         paused_earlier.any(|pause| match Pausable::named(&pause.kind) {
@@ -228,8 +228,8 @@ impl PauseGate {
 
     /// Wakes `watch` at each change of the pauses, until the watch is dropped.
     ///
-    /// Most changes only wake the watch. A change that resumes sends or a schedule also reports [`KEY`] as written,
-    /// which makes the scheduler scan all waiting sends again. That scan would be too costly at every change.
+    /// Most changes only wake the watch. A change that resumes jobs or a schedule also reports [`KEY`] as written,
+    /// which makes the scheduler scan all waiting jobs again. That scan would be too costly at every change.
     pub(crate) fn notify_on_change(&self, watch: &Arc<RecordWatch>) {
         let mut watches = self.watches.lock();
         watches.retain(|registered| registered.strong_count() > 0);

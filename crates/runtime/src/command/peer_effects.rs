@@ -1,7 +1,7 @@
 //! Commits, on the leader, the effects that peers have made. No handler runs on the leader for them.
 //!
-//! There are two kinds. [`PeerEffects::order_for_peer`] takes the effect of a handler, a subscriber or a job that ran
-//! on a *balanced* follower, one that runs such work itself. [`PeerEffects::commit_forwarded`] takes an effect that
+//! There are two kinds. [`PeerEffects::order_for_peer`] takes the effect of a handler, a subscriber or a work item that
+//! ran on a *balanced* follower, one that runs such work itself. [`PeerEffects::commit_forwarded`] takes an effect that
 //! needs no handler at all, such as the opening of a session.
 //!
 //! [`reservations`] assigns a stream to one follower if the effects of several followers conflict on it.

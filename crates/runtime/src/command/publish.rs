@@ -175,7 +175,7 @@ impl Commands {
         self.request_effect(writes).await.map(drop)
     }
 
-    /// Like [`request_writes`](Self::request_writes), for a request that a handler may make, such as cancelling a send.
+    /// Like [`request_writes`](Self::request_writes), for a request that a handler may make, such as cancelling a job.
     /// The request counts as a side effect of that handler, so that a later failure of the handler is not reported as
     /// "not executed".
     pub(crate) async fn request_side_effect(&self, writes: Writes) -> Result<(), Fault> {

@@ -1,5 +1,5 @@
 //! Keeps a release from misreading what others have stored, and from writing events that an older release in the
-//! cluster cannot read. The first is the job of the [`catalog`]. `docs/internals/releases.md` describes the rules.
+//! cluster cannot read. The first is the task of the [`catalog`]. `docs/internals/releases.md` describes the rules.
 //!
 //! A schema is *changed* if it has a version above 1, or if its type declares a past schema (a former name or version
 //! that it can still read). Before the first event of a changed schema, the journal gets a *registration*: a record
@@ -15,7 +15,7 @@
 //! | unregistered, held back | another node registers the schema | registered |
 //!
 //! If a node finds a registration but cannot read that schema, the node is *outdated*: it runs no commands, views or
-//! jobs.
+//! work items.
 //!
 //! These modules hold events back:
 //!
@@ -29,7 +29,7 @@
 //!
 //! - Readers check the registrations after each page, and stop before they store a position. Otherwise the newer
 //!   release would resume after the skipped event.
-//! - Commands, subscribers with a `Tx` and jobs check them before each commit, and the scheduler stops. So no saga
+//! - Commands, subscribers with a `Tx` and items check them before each commit, and the scheduler stops. So no saga
 //!   times out over a skipped event.
 //! - A node that is outdated at its start leaves the files of its views untouched.
 

@@ -1,4 +1,4 @@
-//! Encodes the records and events of sends, schedules and sagas, and declares the stored types that they share.
+//! Encodes the records and events of jobs, schedules and sagas, and declares the stored types that they share.
 //!
 //! A stored value is one format byte, followed by a Protocol Buffers message. Protocol Buffers skips unknown fields, so
 //! a field that a reader must not skip needs a format byte above [`FORMAT_MAX`].
@@ -21,10 +21,10 @@ const FORMAT: u8 = 1;
 /// other ids.
 pub(crate) const FORMAT_WITH_ID_KEY: u8 = 7;
 
-/// The format of a send that recurs. A build that skipped its calendar would run it once, and remove it.
+/// The format of a job that recurs. A build that skipped its calendar would run it once, and remove it.
 pub(crate) const FORMAT_WITH_SCHEDULE: u8 = 8;
 
-/// Stored sends, first events of sagas and identities of shards may have any format up to this one. All these formats
+/// Stored jobs, first events of sagas and identities of shards may have any format up to this one. All these formats
 /// have the same messages.
 const FORMAT_MAX: u8 = FORMAT_WITH_SCHEDULE;
 
@@ -63,7 +63,7 @@ pub(crate) async fn read<T: Message + Default>(
     Ok(Some((head.offset, decode(key, &head.value)?)))
 }
 
-/// Hashes `origin` into a UUID, such as the id of a job.
+/// Hashes `origin` into a UUID, such as the id of a work item.
 ///
 /// The result is not random on purpose. Work that is repeated after a restore has the same `origin`, and so gets the
 /// same ids.
@@ -79,7 +79,7 @@ pub(crate) fn unreadable(key: &StreamName, why: impl std::fmt::Display) -> Fault
     Fault::new(FaultCode::Unreadable, format!("cannot decode {key}: {why}"))
 }
 
-/// An encoded command that a job will run.
+/// An encoded command that a work item will run.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredCommand {
     #[prost(string, tag = "1")]
@@ -98,7 +98,7 @@ impl From<&EncodedCommand> for StoredCommand {
     }
 }
 
-/// The context that a job inherits from the call that caused it.
+/// The context that a work item inherits from the call that caused it.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredContext {
     #[prost(string, optional, tag = "1")]
@@ -110,20 +110,21 @@ pub(crate) struct StoredContext {
     /// The trace context, in the form of the W3C header of this name.
     #[prost(string, optional, tag = "4")]
     traceparent: Option<String>,
-    /// This and `cause_sequence` form the message id of the call that caused the job. Zero if the job has no cause.
+    /// This and `cause_sequence` form the message id of the call that caused the work item. Zero if the item has no
+    /// cause.
     #[prost(uint64, tag = "5")]
     cause_session: u64,
     #[prost(uint64, tag = "6")]
     cause_sequence: u64,
     #[prost(string, optional, tag = "7")]
     tracestate: Option<String>,
-    /// The wall time of the schedule's occurrence for which the job runs; otherwise zero.
+    /// The wall time of the schedule's occurrence for which the work item runs; otherwise zero.
     #[prost(uint64, tag = "8")]
     pub(crate) occurrence_ms: u64,
 }
 
 impl StoredContext {
-    /// Keeps what a job inherits from `context`. `cause` is the message id of the call that creates the job.
+    /// Keeps what a work item inherits from `context`. `cause` is the message id of the call that creates the item.
     pub(crate) fn new(context: &Context, cause: MessageId) -> Self {
         let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
         Self {
@@ -138,7 +139,7 @@ impl StoredContext {
         }
     }
 
-    /// The context in which the job's command runs.
+    /// The context in which the work item's command runs.
     pub(crate) fn to_context(&self) -> Context {
         let text = |text: &Option<String>| text.as_deref().map(Arc::from);
         let mut context = Context::default();

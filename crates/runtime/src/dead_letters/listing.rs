@@ -1,4 +1,4 @@
-//! Finds the dead letters of subscribers, tables and sends.
+//! Finds the dead letters of subscribers, tables and jobs.
 //!
 //! A page and a count both walk over the dead letters in the order of their [`Rank`].
 
@@ -13,8 +13,8 @@ use super::queue::{EventQueue, event_of};
 use crate::base::dead_letter::id::{LetterId, Rank};
 use crate::base::unknown_name::check_known;
 use crate::command::lineage::Lineage;
-use crate::jobs::stored::StoredSend;
-use crate::jobs::{PREFIX, SendRecord};
+use crate::jobs::stored::StoredJob;
+use crate::jobs::{JobRecord, PREFIX};
 use crate::scheduler::listing::{ITEMS_MAX, RecordScan, ScannedRecord};
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::recorded_subscribers;
@@ -59,7 +59,7 @@ impl<'a> Letters<'a> {
                 }
                 LetterId::Table(event) => (EventQueue::of_table(self.node, event.source)?, event),
                 LetterId::Send(name) => {
-                    let send = StoredSend::read(journal, name).await?;
+                    let send = StoredJob::read(journal, name).await?;
                     let Some(dead) = send.filter(|send| send.record.is_dead_letter()) else {
                         return Ok(None);
                     };
@@ -104,7 +104,7 @@ impl<'a> Letters<'a> {
             // The journal also knows the subscribers that this node lacks.
             let subscribers = recorded_subscribers(journal).await?;
             let queues = self.queues(&subscribers);
-            // If the source is a subscriber or a table, read the sends only if a command has the same name. An unknown
+            // If the source is a subscriber or a table, read the jobs only if a command has the same name. An unknown
             // source may be a command of another release.
             let is_queue_alone = !queues.is_empty()
                 && self.source.is_some_and(|source| !self.node.sends().knows_command(source));
@@ -124,7 +124,7 @@ impl<'a> Letters<'a> {
                 let first = if let Some(Rank::Send(name)) = from { name } else { "" };
                 let mut sends = RecordScan::new(journal, PREFIX, first);
                 while let Some(ScannedRecord { name, offset, record }) =
-                    sends.next::<SendRecord>().await?
+                    sends.next::<JobRecord>().await?
                 {
                     let is_wanted =
                         record.is_dead_letter() && self.has_source(&record.command.name);
@@ -197,12 +197,12 @@ impl<'a> Letters<'a> {
             || self.node.0.commands.pauses.is_paused(kind, name)
     }
 
-    /// Describes the dead send whose `record` was written at `offset`. That offset is the version of a dead send.
+    /// Describes the dead job whose `record` was written at `offset`. That offset is the version of a dead job.
     async fn describe_send(
         self,
         name: &str,
         offset: Offset,
-        record: SendRecord,
+        record: JobRecord,
     ) -> Result<Letter, Fault> {
         let command = &record.command.name;
         let held = self.is_held(Pausable::Sends, command)

@@ -1,8 +1,8 @@
-//! The metrics of the *backlog* of each command: its sends that have become due and have not ended.
+//! The metrics of the *backlog* of each command: its jobs that have become due and have not ended.
 //!
-//! A send is part of the backlog while it runs, waits for a slot, for its key, for its turn at a guard or for a retry,
+//! A job is part of the backlog while it runs, waits for a slot, for its key, for its turn at a guard or for a retry,
 //! or is paused or held. It is not while it waits for its time. The leader finds the backlogs when it
-//! [counts](super::job) the sends.
+//! [counts](super::scheduled) the jobs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
-use super::SendRecord;
+use super::JobRecord;
 use crate::base::metrics::{Family, Metrics, set_gauge};
 use crate::scheduler::time::{Now, Time};
 
@@ -19,14 +19,14 @@ use crate::scheduler::time::{Now, Time};
 #[derive(Default)]
 pub(super) struct BacklogCount {
     by_command: BTreeMap<String, Backlog>,
-    /// The earliest wall time at which a further send becomes due.
+    /// The earliest wall time at which a further job becomes due.
     next_due_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Backlog {
-    sends: u64,
-    /// The wall time at which the oldest of these sends first became due.
+    jobs: u64,
+    /// The wall time at which the oldest of these jobs first became due.
     since_ms: Option<u64>,
 }
 
@@ -38,8 +38,8 @@ pub(super) struct BacklogMetrics {
 }
 
 impl BacklogCount {
-    /// Counts the send of `record`, whose next attempt is at `due`.
-    pub(super) fn add(&mut self, record: &SendRecord, due: Time, now: Now) {
+    /// Counts the job of `record`, whose next attempt is at `due`.
+    pub(super) fn add(&mut self, record: &JobRecord, due: Time, now: Now) {
         let due_ms = now.wall_at(due).as_millis();
         let is_due = now.sleep_before(due).is_zero();
         if !is_due && !record.was_attempted() {
@@ -53,14 +53,14 @@ impl BacklogCount {
         };
         let command = record.command.name.as_str();
         if let Some(backlog) = self.by_command.get_mut(command) {
-            backlog.sends += 1;
+            backlog.jobs += 1;
             backlog.since_ms = backlog.since_ms.into_iter().chain(since_ms).min();
         } else {
-            self.by_command.insert(command.to_owned(), Backlog { sends: 1, since_ms });
+            self.by_command.insert(command.to_owned(), Backlog { jobs: 1, since_ms });
         }
     }
 
-    /// The time from `now_ms` until a further send is due, or `None` if all are due.
+    /// The time from `now_ms` until a further job is due, or `None` if all are due.
     pub(super) fn until_next(&self, now_ms: u64) -> Option<Duration> {
         Some(Duration::from_millis(self.next_due_ms?.saturating_sub(now_ms)))
     }
@@ -94,12 +94,12 @@ impl BacklogMetrics {
         for (command, backlog) in counted.iter() {
             let labels = &[("command", command.as_str())];
             let age_ms = backlog.since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms));
-            set_gauge(&self.depth, labels, backlog.sends);
+            set_gauge(&self.depth, labels, backlog.jobs);
             set_gauge(&self.age, labels, age_ms / 1000);
         }
     }
 
-    /// Removes all series, since another node may count the sends next.
+    /// Removes all series, since another node may count the jobs next.
     pub(super) fn clear(&self) {
         let mut counted = self.counted.lock();
         counted.clear();

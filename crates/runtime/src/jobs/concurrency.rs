@@ -1,15 +1,15 @@
-//! Enforces `.concurrency(key, n)`: at most `n` sends with the same command and key run at once.
+//! Enforces `.concurrency(key, n)`: at most `n` jobs with the same command and key run at once.
 //!
-//! The running sends are counted in memory. All sends of a command run on one node, so that node's counts are valid for
+//! The running jobs are counted in memory. All jobs of a command run on one node, so that node's counts are valid for
 //! the whole cluster.
 //!
-//! The scheduler's *scanners* find due sends by reading *pointers*, small records that sort by due time. A scanner
-//! starts no worker for a send with a limit. It passes the pointer to [`LimitedSends`], which has one dispatcher for
+//! The scheduler's *scanners* find due jobs by reading *pointers*, small records that sort by due time. A scanner
+//! starts no worker for a job with a limit. It passes the pointer to [`LimitedJobs`], which has one dispatcher for
 //! each command.
 //!
-//! - [`lanes`] queues the due pointers, in one *lane* for each key, and chooses the next send to run.
-//! - [`dispatcher`] starts the worker of the chosen send, and waits for its end.
-//! - [`place`] records that an open saga still counts against the limit of the send that began it.
+//! - [`lanes`] queues the due pointers, in one *lane* for each key, and chooses the next job to run.
+//! - [`dispatcher`] starts the worker of the chosen job, and waits for its end.
+//! - [`place`] records that an open saga still counts against the limit of the job that began it.
 
 mod dispatcher;
 mod lanes;
@@ -35,13 +35,13 @@ use crate::scheduler::runner::Runner;
 use crate::scheduler::time::{Clock, Now, Time};
 use crate::scheduler::workers::LimitGuard;
 
-/// The due sends with a limit, of all commands.
+/// The due jobs with a limit, of all commands.
 ///
 /// The scanners that add pointers and the dispatchers that take them all run in the scheduler's one task. So they take
 /// turns, and never run in parallel.
-pub(super) struct LimitedSends {
+pub(super) struct LimitedJobs {
     commands: Arc<Commands>,
-    /// By the name of the command. A dispatcher is created when the first limited send of its command is due.
+    /// By the name of the command. A dispatcher is created when the first limited job of its command is due.
     dispatchers: Mutex<BTreeMap<String, Arc<Dispatcher>>>,
     /// The new dispatchers that [`run`](Self::run) has yet to start.
     unstarted: Mutex<Vec<Arc<Dispatcher>>>,
@@ -50,11 +50,11 @@ pub(super) struct LimitedSends {
     /// For each scanner that has yielded between two pages of pointers, the due time of the next pointer that it will
     /// read. An entry no longer counts once the scanner has dropped its `Arc`.
     cursors: Mutex<Vec<Weak<Time>>>,
-    /// Notified when a dispatcher has started sends, so that its queue may have room again.
+    /// Notified when a dispatcher has started jobs, so that its queue may have room again.
     room_freed: Notify,
 }
 
-impl LimitedSends {
+impl LimitedJobs {
     pub(super) fn new(commands: Arc<Commands>) -> Self {
         Self {
             commands,
@@ -68,7 +68,7 @@ impl LimitedSends {
 
     /// Runs all dispatchers, and starts each new one. Never returns.
     pub(super) async fn run(&self, runner: &Arc<Runner>) -> Option<()> {
-        // Without limited sends, the task stays here and allocates nothing.
+        // Without limited jobs, the task stays here and allocates nothing.
         self.created.notified().await;
         let mut running = Tasks::new();
         loop {
@@ -85,7 +85,7 @@ impl LimitedSends {
     /// Waits until the scanners have read all pointers that are due `now`.
     ///
     /// For example, customer A's only pointer may come after thousands of customer B's. Without this wait, A's lane
-    /// would not exist yet when the next send is chosen, and A would miss its turn.
+    /// would not exist yet when the next job is chosen, and A would miss its turn.
     async fn wait_for_scanners(&self, now: Now) {
         let is_behind = |cursor: Arc<Time>| match cursor.clock() {
             // Pointers on this clock are due at once, and new ones keep coming. Wait only for those made up to `now`,
@@ -102,7 +102,7 @@ impl LimitedSends {
     }
 }
 
-impl Limiter for LimitedSends {
+impl Limiter for LimitedJobs {
     fn try_add(
         &self,
         command: &str,
@@ -112,7 +112,7 @@ impl Limiter for LimitedSends {
         is_urgent: bool,
     ) -> bool {
         let commands = &*self.commands;
-        // Ignore the pointer if another node runs this command's sends. That node finds the same pointer.
+        // Ignore the pointer if another node runs this command's jobs. That node finds the same pointer.
         if !commands.balancer.owns(Workload::Sends(command)) {
             return true;
         }

@@ -1,14 +1,14 @@
-//! The *follow-up* of a send: the command of its `or_else`.
+//! The *follow-up* of a job: the command of its `or_else`.
 //!
-//! It is checked before the commit like the send's own command, and is stored in the send's record. So whatever replaces
-//! or removes the send drops it too. The effect that ends the send badly makes it a send of its own.
+//! It is checked before the commit like the job's own command, and is stored in the job's record. So whatever replaces
+//! or removes the job drops it too. The effect that ends the job badly makes it a job of its own.
 
 use std::sync::Weak;
 
 use catga_vocabulary::{Context, EncodedCommand, Fault, FaultCode, payload_hash};
 
-use super::SendRecord;
-use crate::calls::request::check_names_of_job;
+use super::JobRecord;
+use crate::calls::request::check_names_of_work;
 use crate::command::Commands;
 use crate::command::catalog::Catalog;
 use crate::command::commit::Writes;
@@ -16,7 +16,7 @@ use crate::command::stored::StoredCommand;
 use crate::scheduler::stored_command::check_size;
 use crate::scheduler::time::Now;
 
-/// Checks the `follow_up` of a send of `command`, and returns its form in the record.
+/// Checks the `follow_up` of a job of `command`, and returns its form in the record.
 pub(super) fn stored(
     commands: &Commands,
     command: &EncodedCommand,
@@ -27,13 +27,13 @@ pub(super) fn stored(
         let invalid = |why| Fault::invalid(format!("cannot send `{}`: {why}", command.name));
         check_allowed(&catalog, &command.name).map_err(invalid)?;
     }
-    check_names_of_job(commands, follow_up, context).map_err(Fault::invalid)?;
+    check_names_of_work(commands, follow_up, context).map_err(Fault::invalid)?;
     commands.check_type(follow_up).map_err(Fault::invalid)?;
     check_size(commands, follow_up).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
     Ok(Box::new(follow_up.into()))
 }
 
-/// Fails if a send of `command` cannot have a follow-up. A send is done once its saga has begun, so none would follow
+/// Fails if a job of `command` cannot have a follow-up. A job is done once its saga has begun, so none would follow
 /// the failure of that saga.
 pub(crate) fn check_allowed(catalog: &Catalog, command: &str) -> Result<(), String> {
     if !catalog.is_saga(command) {
@@ -44,20 +44,20 @@ pub(crate) fn check_allowed(catalog: &Catalog, command: &str) -> Result<(), Stri
     ))
 }
 
-/// Adds the send of `follow_up` to `writes`, which remove the send `failed`.
+/// Adds the job of `follow_up` to `writes`, which remove the job `failed`.
 ///
-/// It takes the place of that send, and so needs no room under `limits.sends`.
+/// It takes the place of that job, and so needs no room under `limits.sends`.
 pub(super) fn enqueue(
     commands: &Commands,
-    failed: &SendRecord,
+    failed: &JobRecord,
     follow_up: &StoredCommand,
     writes: &mut Writes,
 ) {
     // The id is not random, so that another application recognizes a follow-up that is repeated after a restore.
     let origin = format!("{}/or-else/{:x}", failed.id, payload_hash(&follow_up.payload));
-    let mut send = SendRecord::new(commands, &origin, follow_up.clone(), failed.context.clone());
-    send.knows_tenants = failed.knows_tenants;
-    send.cause = Some(failed.cause_of_handler());
-    let name = send.id.clone();
-    send.write(commands, &name, Some(Now::of(commands).ready()), writes);
+    let mut job = JobRecord::new(commands, &origin, follow_up.clone(), failed.context.clone());
+    job.knows_tenants = failed.knows_tenants;
+    job.cause = Some(failed.cause_of_handler());
+    let name = job.id.clone();
+    job.write(commands, &name, Some(Now::of(commands).ready()), writes);
 }

@@ -1,21 +1,21 @@
-//! Implements [`SendPort`], through which sagas make sends, look for pending ones, and report their answers to the
+//! Implements [`JobPort`], through which sagas make jobs, look for pending ones, and report their answers to the
 //! schedules that began them.
 //!
-//! A send can begin a saga, so the module `sends` imports `sagas`. With this trait, `sagas` need not import `sends` in
+//! A job can begin a saga, so the module `jobs` imports `sagas`. With this trait, `sagas` need not import `jobs` in
 //! turn.
 
 use catga_host::BoxFuture;
 use catga_vocabulary::Fault;
 
 use super::schedules::Occurrence;
-use super::{PREFIX, SendRecord, SendRuntime};
+use super::{JobRecord, JobRuntime, PREFIX};
 use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, StoredContext};
-use crate::sagas::send_port::{ReportAnswer, SendPort};
+use crate::sagas::job_port::{JobPort, ReportAnswer};
 use crate::scheduler::listing::RecordScan;
 use crate::scheduler::time::Time;
 
-impl SendPort for SendRuntime {
+impl JobPort for JobRuntime {
     fn send(
         &self,
         saga: &str,
@@ -26,10 +26,10 @@ impl SendPort for SendRuntime {
         writes: &mut Writes,
     ) {
         let commands = &self.scheduler.commands;
-        let mut send = SendRecord::new(commands, origin, command, context);
-        send.compensated_saga = Some(saga.to_owned());
-        let name = send.id.clone();
-        send.write(commands, &name, Some(due), writes);
+        let mut job = JobRecord::new(commands, origin, command, context);
+        job.compensated_saga = Some(saga.to_owned());
+        let name = job.id.clone();
+        job.write(commands, &name, Some(due), writes);
     }
 
     fn will_begin<'a>(
@@ -40,8 +40,8 @@ impl SendPort for SendRuntime {
         Box::pin(async move {
             let journal = self.scheduler.node.current_journal().await?;
             let mut scan = RecordScan::new(journal, PREFIX, "");
-            while let Some(send) = scan.next::<SendRecord>().await? {
-                if send.record.begins_saga(command, key) {
+            while let Some(job) = scan.next::<JobRecord>().await? {
+                if job.record.begins_saga(command, key) {
                     return Ok(true);
                 }
             }

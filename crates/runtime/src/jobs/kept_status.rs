@@ -1,13 +1,13 @@
-//! Keeps the result of a named send for the time that `keep_status` has stated.
+//! Keeps the result of a named job for the time that `keep_status` has stated.
 //!
 //! | key | exists | value |
 //! |---|---|---|
-//! | `catga.agenda/send-open/NAME` | from the transaction of the send until its end | a [`KeptStatus`] without an end |
+//! | `catga.agenda/send-open/NAME` | from the transaction of the job until its end | a [`KeptStatus`] without an end |
 //! | `catga.agenda/send-ended/NAME` | from that end until its time is over | a [`KeptStatus`] |
 //! | `catga.agenda/send-ended-until/TIME/NAME` | as long as the second | empty; the keys sort by that time |
 //!
-//! The effect that ends a send replaces the first record by the other two. `tx.unsend` does not: it deletes the send
-//! without reading it. So an open status without its send means *cancelled*, and the leader records that end when it
+//! The effect that ends a job replaces the first record by the other two. `tx.unsend` does not: it deletes the job
+//! without reading it. So an open status without its job means *cancelled*, and the leader records that end when it
 //! next [tidies](tidy).
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{Fault, StreamName};
 use prost::{Enumeration, Message};
 
-use super::{SendRecord, key, progress};
+use super::{JobRecord, key, progress};
 use crate::base::context::NodeContext;
 use crate::command::commit::Writes;
 use crate::command::jobs::owners::{ENDED, OPEN};
@@ -30,22 +30,22 @@ const ENDED_UNTIL: &str = "catga.agenda/send-ended-until/";
 /// The most statuses that one effect of [`tidy`] changes.
 const BATCH: usize = 128;
 
-/// How a send has ended.
+/// How a job has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
-pub(crate) enum SendEnd {
-    /// The send was removed or replaced before it had run.
+pub(crate) enum JobEnd {
+    /// The job was removed or replaced before it had run.
     Cancelled = 0,
     Replied = 1,
     Rejected = 2,
     /// The handler has answered, but the answer is too large or cannot be encoded.
     AnswerLost = 3,
     SagaBegun = 4,
-    /// The send was a dead letter and was discarded, or its `or_else` has taken its last failure.
+    /// The job was a dead letter and was discarded, or its `or_else` has taken its last failure.
     Dead = 5,
     Expired = 6,
 }
 
-/// What is kept of a send.
+/// What is kept of a job.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct KeptStatus {
     #[prost(string, tag = "1")]
@@ -68,7 +68,7 @@ pub(crate) struct KeptStatus {
     /// The code of the rejection.
     #[prost(string, optional, tag = "8")]
     pub(super) code: Option<String>,
-    /// The [owner](SendRecord::owner) of the send. A status that an earlier release has stored has none.
+    /// The [owner](JobRecord::owner) of the job. A status that an earlier release has stored has none.
     #[prost(string, optional, tag = "9")]
     pub(super) owner: Option<String>,
 }
@@ -82,22 +82,22 @@ pub(super) fn ended_key(name: &str) -> StreamName {
 }
 
 impl KeptStatus {
-    /// The status of `send`, which has ended with `end`; `None` if the send keeps no status.
-    pub(super) fn of(send: &SendRecord, end: SendEnd) -> Option<Self> {
-        let keep_ms = send.policy().keep_status_ms;
+    /// The status of `job`, which has ended with `end`; `None` if the job keeps no status.
+    pub(super) fn of(job: &JobRecord, end: JobEnd) -> Option<Self> {
+        let keep_ms = job.policy().keep_status_ms;
         (keep_ms > 0).then(|| Self {
-            command: send.command.name.clone(),
-            tenant: send.context.tenant.clone(),
-            owner: send.owner().map(str::to_owned),
+            command: job.command.name.clone(),
+            tenant: job.context.tenant.clone(),
+            owner: job.owner().map(str::to_owned),
             keep_ms,
             end: end.into(),
             ..Self::default()
         })
     }
 
-    /// Adds the open status of the new send `name` to `writes`.
-    pub(super) fn open(name: &str, send: &SendRecord, writes: &mut Writes) {
-        if let Some(status) = Self::of(send, SendEnd::Cancelled) {
+    /// Adds the open status of the new job `name` to `writes`.
+    pub(super) fn open(name: &str, job: &JobRecord, writes: &mut Writes) {
+        if let Some(status) = Self::of(job, JobEnd::Cancelled) {
             writes.put(open_key(name), encode(&status));
         }
     }
@@ -105,10 +105,10 @@ impl KeptStatus {
     /// Adds the handler's `answer`, unless it exceeds `limits.answer_bytes`.
     pub(super) fn set_answer(&mut self, answer: &StepResult, version: u32, node: &NodeContext) {
         let (end, bytes) = match answer {
-            StepResult::Reply(reply) => (SendEnd::Replied, reply),
+            StepResult::Reply(reply) => (JobEnd::Replied, reply),
             StepResult::Rejection(rejection) => {
                 self.code = rejection.code.as_deref().map(str::to_owned);
-                (SendEnd::Rejected, &rejection.payload)
+                (JobEnd::Rejected, &rejection.payload)
             }
             StepResult::Fault(_) | StepResult::Event(_) => return,
         };
@@ -119,7 +119,7 @@ impl KeptStatus {
         }
     }
 
-    /// Adds the writes that replace the open status of the send `name` by this one.
+    /// Adds the writes that replace the open status of the job `name` by this one.
     pub(super) fn close(mut self, name: &str, node: &NodeContext, writes: &mut Writes) {
         self.until_ms = node.host.wall_ms().saturating_add(self.keep_ms);
         let until_key = format!("{ENDED_UNTIL}{:016x}/{name}", self.until_ms);
@@ -129,7 +129,7 @@ impl KeptStatus {
     }
 }
 
-/// Records the end of the cancelled sends, and deletes outdated progress and the statuses whose time is over. Returns
+/// Records the end of the cancelled jobs, and deletes outdated progress and the statuses whose time is over. Returns
 /// how long it is until the time of the next status is over.
 ///
 /// A late call does no harm, since a reader checks both cases by itself.
@@ -144,13 +144,13 @@ async fn close_cancelled(scheduler: &Scheduler) -> Result<(), Fault> {
     let mut writes = Writes::default();
     let mut scan = RecordScan::new(journal, OPEN, "");
     while let Some(ScannedRecord { name, offset, record }) = scan.next::<KeptStatus>().await? {
-        // A send that keeps no status may have replaced the one that did.
-        let send = read::<SendRecord>(journal, &key(&name)).await?;
-        if send.is_some_and(|(_, send)| send.policy().keep_status_ms > 0) {
+        // A job that keeps no status may have replaced the one that did.
+        let job = read::<JobRecord>(journal, &key(&name)).await?;
+        if job.is_some_and(|(_, job)| job.policy().keep_status_ms > 0) {
             continue;
         }
-        // The condition fails if the send has just ended, or if a new one has taken its name. Either of these changes
-        // the records of sends, so another count follows, and tidies again.
+        // The condition fails if the job has just ended, or if a new one has taken its name. Either of these changes
+        // the records of jobs, so another count follows, and tidies again.
         writes.require(open_key(&name), Some(offset));
         record.close(&name, &scheduler.node, &mut writes);
         if writes.conditions.len() == BATCH {
@@ -179,7 +179,7 @@ async fn delete_outdated(scheduler: &Scheduler) -> Result<Option<Duration>, Faul
                 break;
             }
 
-            // A later send of the same name may have replaced the status, which then has another time.
+            // A later job of the same name may have replaced the status, which then has another time.
             if let Some((offset, status)) = read::<KeptStatus>(journal, &ended_key(name)).await?
                 && status.until_ms == until_ms
             {

@@ -1,13 +1,13 @@
-//! Handles a send with a saga key (`.key(…)`) that another shard has passed on, because the command's payload belongs
+//! Handles a job with a saga key (`.key(…)`) that another shard has passed on, because the command's payload belongs
 //! to this shard.
 //!
-//! The send begins the saga with that key. If the saga exists already, the send *joins* it: the send is done, and
-//! begins nothing. So the call is safe to repeat. Unlike other calls from sends and saga steps, it records no answer.
+//! The job begins the saga with that key. If the saga exists already, the job *joins* it: the job is done, and
+//! begins nothing. So the call is safe to repeat. Unlike other calls from jobs and saga steps, it records no answer.
 
 use bytes::Bytes;
 use catga_vocabulary::{Fault, FaultCode};
 
-use super::SendRecord;
+use super::JobRecord;
 use super::saga_start::{SagaStart, begin_by_send};
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
@@ -16,7 +16,7 @@ use crate::command::jobs::Cause;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::scheduler::Scheduler;
 
-/// Answers the call with which another shard passes on its send.
+/// Answers the call with which another shard passes on its job.
 ///
 /// A fault inside an `Ok` answer is final. After an `Err`, the caller tries again.
 pub(crate) async fn answer(
@@ -43,17 +43,17 @@ pub(crate) async fn answer(
     let hashes = PayloadHashes::default();
     let mut call = commands.admission.admit(name, &payload, hashes, &context).await?;
 
-    // This record is never stored. It is built only so that `begin_by_send` can treat the call like a local send.
-    let send = SendRecord {
+    // This record is never stored. It is built only so that `begin_by_send` can treat the call like a local job.
+    let job = JobRecord {
         command: StoredCommand { name: name.to_owned(), schema: entry.schemas.version, payload },
         context: StoredContext::new(&context, call.id),
-        cause: headers.cause.clone().map(Cause::of_remote_job),
+        cause: headers.cause.clone().map(Cause::of_remote_work),
         key: headers.saga_key.as_deref().map(str::to_owned),
-        ..SendRecord::default()
+        ..JobRecord::default()
     };
-    let saga_start = match catalog.callee_of(&send.command) {
+    let saga_start = match catalog.callee_of(&job.command) {
         Some(_) => Err(Fault::new(FaultCode::WrongShard, "the shard lacks the command's key")),
-        None => begin_by_send(commands, &send, &entry.schemas, &send.command.payload).await,
+        None => begin_by_send(commands, &job, &entry.schemas, &job.command.payload).await,
     };
 
     let mut said = Said::Reply(Bytes::new());
@@ -69,7 +69,7 @@ pub(crate) async fn answer(
             let appended = commands.committer.append_writes(&mut call, writes, &context).await;
             offset = appended.map_err(|fault| Fault::new(FaultCode::InDoubt, fault.to_string()))?;
         }
-        // The saga exists, and the send has joined it.
+        // The saga exists, and the job has joined it.
         Ok(None) => {}
         Err(fault) if fault.is_permanent() || fault.code() == FaultCode::WrongState => {
             said = Said::Fault(fault);

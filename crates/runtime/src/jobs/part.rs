@@ -1,7 +1,7 @@
-//! Adds the overdue schedules to the health of a node. The other findings about sends and schedules come from the
-//! [job counts](crate::scheduler::job_counts).
+//! Adds the overdue schedules to the health of a node. The other findings about jobs and schedules come from the
+//! [work counts](crate::scheduler::work_counts).
 //!
-//! A node also reports how many sends and sagas wait for their callees, if any do or it has imports.
+//! A node also reports how many jobs and sagas wait for their callees, if any do or it has imports.
 
 use catga_journal::FillLevel;
 
@@ -9,10 +9,10 @@ use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::part::Part;
 use crate::base::supervisor::WorkKind;
-use crate::jobs::SendRuntime;
+use crate::jobs::JobRuntime;
 use crate::scheduler::waiting_room::PARKED_MAX;
 
-impl Part for SendRuntime {
+impl Part for JobRuntime {
     fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
         found.extend(self.overdue_schedules());
     }

@@ -1,4 +1,4 @@
-//! The stored form of a send's own options: its retries, its timeout, its urgency, its expiry and its kept status.
+//! The stored form of a job's own options: its retries, its timeout, its urgency, its expiry and its kept status.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use prost::Message;
 use crate::command::Commands;
 use crate::scheduler::time::{Clock, Now, Time};
 
-/// A [`SendPolicy`] in the record of a send. A zero means that the option is not set.
+/// A [`SendPolicy`] in the record of a job. A zero means that the option is not set.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct StoredPolicy {
     #[prost(uint32, tag = "1")]
@@ -23,7 +23,7 @@ pub(crate) struct StoredPolicy {
     attempt_timeout_ms: u64,
     #[prost(bool, tag = "6")]
     pub(super) is_urgent: bool,
-    /// The wall time at which the send expires. Journal time would not do: it stands still while no node runs, and a
+    /// The wall time at which the job expires. Journal time would not do: it stands still while no node runs, and a
     /// login code must not be mailed after an outage of an hour.
     #[prost(uint64, tag = "7")]
     expires_ms: u64,
@@ -34,7 +34,7 @@ pub(crate) struct StoredPolicy {
 }
 
 impl StoredPolicy {
-    /// The stored form of `policy` for a send that is due at the wall time `due`; `None` if no option is set.
+    /// The stored form of `policy` for a job that is due at the wall time `due`; `None` if no option is set.
     pub(super) fn of(policy: &SendPolicy, due: Timestamp) -> Option<Box<Self>> {
         if *policy == SendPolicy::default() {
             return None;
@@ -83,7 +83,7 @@ impl StoredPolicy {
         }
     }
 
-    /// Lets the send run whenever it is due.
+    /// Lets the job run whenever it is due.
     pub(super) fn remove_expiry(&mut self) {
         self.expires_ms = 0;
     }
@@ -95,7 +95,7 @@ pub(super) async fn has_passed(commands: &Commands, expiry: Option<Time>) -> boo
     if Now::of(commands).wall.as_millis() < expiry.ms {
         return false;
     }
-    // A wall clock that is wrong must not drop sends, so the other members confirm it, as for a date.
+    // A wall clock that is wrong must not drop jobs, so the other members confirm it, as for a date.
     if !Now::of(commands).has_reached(expiry) {
         commands.clock.confirm_wall().await;
     }

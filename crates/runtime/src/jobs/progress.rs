@@ -1,10 +1,10 @@
-//! Records how far the running attempt at a send is: [`Progress::report`].
+//! Records how far the running attempt at a job is: [`Progress::report`].
 //!
 //! A report only sets a value in memory. A task of the attempt writes the latest value to
 //! `catga.agenda/send-progress/NAME` at fixed intervals, so the number of reports does not affect the journal.
 //!
-//! That write has the condition that the send's record is unchanged, and no other effect has a condition on the
-//! progress. So it causes no conflict for the handler, and fails once the send has ended or was replaced.
+//! That write has the condition that the job's record is unchanged, and no other effect has a condition on the
+//! progress. So it causes no conflict for the handler, and fails once the job has ended or was replaced.
 //!
 //! The record names its attempt, and readers ignore it after that attempt. The leader then [deletes](tidy) it.
 
@@ -22,7 +22,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use super::key;
-use super::stored::StoredSend;
+use super::stored::StoredJob;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::scheduler::Scheduler;
@@ -111,10 +111,10 @@ type Latest = Arc<Mutex<Option<Progress>>>;
 /// Says that an attempt is running, and how far it is.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct StoredProgress {
-    /// The offset of the send's record.
+    /// The offset of the job's record.
     #[prost(uint64, tag = "1")]
-    send: u64,
-    /// The failed attempts before this one. A failure of a large send does not change the offset of its record.
+    job: u64,
+    /// The failed attempts before this one. A failure of a large job does not change the offset of its record.
     #[prost(uint32, tag = "2")]
     attempts: u32,
     /// The journal's incarnation. No attempt survives a restore.
@@ -128,29 +128,29 @@ pub(crate) struct StoredProgress {
 }
 
 impl StoredProgress {
-    /// The current attempt at `send`, without a report.
-    fn begun(journal: &dyn Journal, send: &StoredSend) -> Self {
+    /// The current attempt at `job`, without a report.
+    fn begun(journal: &dyn Journal, job: &StoredJob) -> Self {
         Self {
-            send: send.offset.0,
-            attempts: send.record.failures.attempts,
+            job: job.offset.0,
+            attempts: job.record.failures.attempts,
             incarnation: journal.incarnation(),
             done: 0,
             total: None,
         }
     }
 
-    /// What the current attempt at the send `name` has recorded.
+    /// What the current attempt at the job `name` has recorded.
     pub(super) async fn read(
         journal: &dyn Journal,
         name: &str,
-        send: &StoredSend,
+        job: &StoredJob,
     ) -> Result<Option<Self>, Fault> {
         let stored = read::<Self>(journal, &progress_key(name)).await?;
-        Ok(stored.map(|(_, stored)| stored).filter(|stored| stored.is_of(journal, send)))
+        Ok(stored.map(|(_, stored)| stored).filter(|stored| stored.is_of(journal, job)))
     }
 
-    fn is_of(self, journal: &dyn Journal, send: &StoredSend) -> bool {
-        self.with(None) == Self::begun(journal, send)
+    fn is_of(self, journal: &dyn Journal, job: &StoredJob) -> bool {
+        self.with(None) == Self::begun(journal, job)
     }
 
     fn with(self, progress: Option<Progress>) -> Self {
@@ -168,7 +168,7 @@ fn progress_key(name: &str) -> StreamName {
     StreamName::from_stored([PREFIX, name].concat())
 }
 
-/// The progress of the send `name`, for a listing. Most sends have none, so the send itself is read last.
+/// The progress of the job `name`, for a listing. Most jobs have none, so the job itself is read last.
 pub(super) async fn of_listed(
     journal: &dyn Journal,
     name: &str,
@@ -176,8 +176,8 @@ pub(super) async fn of_listed(
     let Some((_, stored)) = read::<StoredProgress>(journal, &progress_key(name)).await? else {
         return Ok(None);
     };
-    let send = StoredSend::read(journal, name).await?;
-    let is_current = send.is_some_and(|send| stored.is_of(journal, &send));
+    let job = StoredJob::read(journal, name).await?;
+    let is_current = job.is_some_and(|job| stored.is_of(journal, &job));
     Ok(if is_current { stored.progress() } else { None })
 }
 
@@ -198,16 +198,16 @@ struct Writer {
 }
 
 impl ProgressWatch {
-    pub(super) fn new(scheduler: &Arc<Scheduler>, name: &str, send: &StoredSend) -> Self {
-        let begun = StoredProgress::begun(scheduler.journal(), send);
+    pub(super) fn new(scheduler: &Arc<Scheduler>, name: &str, job: &StoredJob) -> Self {
+        let begun = StoredProgress::begun(scheduler.journal(), job);
         let mut attempt = Attempt {
             scheduler: Arc::clone(scheduler),
             name: name.to_owned(),
             begun,
             writer: None,
         };
-        // A route shows that the send is running, even if its handler never reports.
-        if send.record.is_served(&scheduler.commands, name) {
+        // A route shows that the job is running, even if its handler never reports.
+        if job.record.is_served(&scheduler.commands, name) {
             attempt.latest();
         }
         Self(Some(attempt))
@@ -253,7 +253,7 @@ impl Attempt {
     }
 }
 
-/// Records the `latest` report whenever it has changed, until the send has changed.
+/// Records the `latest` report whenever it has changed, until the job has changed.
 async fn write(scheduler: Arc<Scheduler>, name: String, begun: StoredProgress, latest: Latest) {
     let host = &scheduler.node.host;
     let began_at = host.now();
@@ -263,7 +263,7 @@ async fn write(scheduler: Arc<Scheduler>, name: String, begun: StoredProgress, l
         let current = begun.with(*latest.lock());
         if recorded != Some(current) {
             let mut writes = Writes::default();
-            writes.require(key(&name), Some(Offset(begun.send)));
+            writes.require(key(&name), Some(Offset(begun.job)));
             writes.put(progress_key(&name), encode(&current));
             match scheduler.commit(writes).await {
                 Ok(Some(_)) => recorded = Some(current),
@@ -277,7 +277,7 @@ async fn write(scheduler: Arc<Scheduler>, name: String, begun: StoredProgress, l
     }
 }
 
-/// Deletes the progress of the send `name`, whose attempt has ended without a change of its record.
+/// Deletes the progress of the job `name`, whose attempt has ended without a change of its record.
 pub(super) async fn forget(scheduler: &Scheduler, name: &str) -> Result<(), Fault> {
     let Some(stored) = scheduler.journal().record(&progress_key(name)).await? else {
         return Ok(());
@@ -294,8 +294,8 @@ pub(super) async fn tidy(scheduler: &Scheduler) -> Result<(), Fault> {
     let mut writes = Writes::default();
     let mut scan = RecordScan::new(journal, PREFIX, "");
     while let Some(ScannedRecord { name, offset, record }) = scan.next::<StoredProgress>().await? {
-        let send = StoredSend::read(journal, &name).await?;
-        if send.is_some_and(|send| record.is_of(journal, &send)) {
+        let job = StoredJob::read(journal, &name).await?;
+        if job.is_some_and(|job| record.is_of(journal, &job)) {
             continue;
         }
         // The condition fails if a later attempt has just reported. The end of that attempt leads here again.

@@ -1,17 +1,17 @@
-//! The journal's record of a send, under the key `catga.send/NAME`.
+//! The journal's record of a job, under the key `catga.send/NAME`.
 //!
 //! This file also has the writes that store and remove the record together with its
-//! [pointer](crate::scheduler::pointer): a second record, whose key tells the scheduler when the send is due.
+//! [pointer](crate::scheduler::pointer): a second record, whose key tells the scheduler when the job is due.
 
 use bytes::Bytes;
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::{Offset, StreamName, Timestamp};
 use prost::Message;
 
-use super::job::QUEUE;
 use super::policy::StoredPolicy;
 use super::recurring::Recurrence;
-use crate::calls::RemoteJob;
+use super::scheduled::QUEUE;
+use crate::calls::RemoteWork;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::jobs::Cause;
@@ -25,59 +25,59 @@ use crate::scheduler::limiter::Limit;
 use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Now, Time};
 
-/// A send that waits, is due, or is a dead letter. The record is deleted once the send has run.
+/// A job that waits, is due, or is a dead letter. The record is deleted once the job has run.
 ///
-/// A transaction replaces or removes a named send without a condition on this record, and without deleting its pointer.
+/// A transaction replaces or removes a named job without a condition on this record, and without deleting its pointer.
 /// The stale pointer stays until it is due, and a worker then deletes it.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct SendRecord {
+pub(crate) struct JobRecord {
     #[prost(message, required, tag = "1")]
     pub(crate) command: StoredCommand,
-    /// What the send inherits from its sender, such as the principal, the tenant and the correlation.
+    /// What the job inherits from its sender, such as the principal, the tenant and the correlation.
     #[prost(message, required, tag = "2")]
     pub(crate) context: StoredContext,
-    /// A UUID. It serves as the send's name, unless the program has chosen a name. It also serves as the key of the
-    /// saga that the send begins, unless the program has chosen a `key`.
+    /// A UUID. It serves as the job's name, unless the program has chosen a name. It also serves as the key of the
+    /// saga that the job begins, unless the program has chosen a `key`.
     #[prost(string, tag = "3")]
     pub(crate) id: String,
-    /// The time of the send's pointer; `None` for a dead letter. If a send with a large payload fails, the time of its
-    /// retry is stored elsewhere: see [`StoredSend::due`](super::stored::StoredSend::due).
+    /// The time of the job's pointer; `None` for a dead letter. If a job with a large payload fails, the time of its
+    /// retry is stored elsewhere: see [`StoredJob::due`](super::stored::StoredJob::due).
     #[prost(message, optional, tag = "4")]
     pub(super) due: Option<Time>,
-    /// The random number that makes the key of the send's pointer unique.
+    /// The random number that makes the key of the job's pointer unique.
     #[prost(fixed64, tag = "5")]
     pub(crate) nonce: u64,
     #[prost(message, required, tag = "6")]
     pub(crate) failures: Failures,
-    /// The wall time at which the send became a dead letter; zero if that is unknown.
+    /// The wall time at which the job became a dead letter; zero if that is unknown.
     #[prost(uint64, tag = "25")]
     pub(crate) dead_ms: u64,
-    /// The journal's incarnation (a number that changes with each restore) when the send was made. See
+    /// The journal's incarnation (a number that changes with each restore) when the job was made. See
     /// [`restore`](crate::scheduler::restore).
     #[prost(fixed64, tag = "7")]
     pub(crate) incarnation: u64,
-    /// The offset of the effect that created the send. That effect cannot know its own offset, so the stored value is
+    /// The offset of the effect that created the job. That effect cannot know its own offset, so the stored value is
     /// `None` until a later effect rewrites the record. While it is `None`, the record's own offset is the one to use.
     #[prost(uint64, optional, tag = "8")]
     pub(crate) sent_at: Option<u64>,
-    /// The event or command that has led to the send. If the send begins a saga, that saga gets the events since this
+    /// The event or command that has led to the job. If the job begins a saga, that saga gets the events since this
     /// cause, and not only those since its own start.
     ///
-    /// It is `None` for a send that no transaction has made (such as a schedule's), and for a send that was stored
-    /// without a cause. It is also `None` if the send belongs to a `series` and was not due at once.
+    /// It is `None` for a job that no transaction has made (such as a schedule's), and for a job that was stored
+    /// without a cause. It is also `None` if the job belongs to a `series` and was not due at once.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,
-    /// The cause of the series to which this send belongs, if any. A *series* is the sends of one command that one
+    /// The cause of the series to which this job belongs, if any. A *series* is the jobs of one command that one
     /// transaction makes for different times, such as reminders after 1, 3 and 7 days.
     ///
-    /// A send that has a `series` but no `cause` begins a new *round* (a repetition) of this [`Cause`]. Its saga gets
+    /// A job that has a `series` but no `cause` begins a new *round* (a repetition) of this [`Cause`]. Its saga gets
     /// an event from before that round only if no other saga with this cause has received the event.
     #[prost(message, optional, boxed, tag = "16")]
     pub(super) series: Option<Box<Cause>>,
     /// The call to another application, if that application runs the command. It is recorded before the first attempt.
     #[prost(message, optional, boxed, tag = "17")]
-    pub(super) job: Option<Box<RemoteJob>>,
-    /// The wall time of the transaction that made the send; `None` if the send was due at once.
+    pub(super) remote: Option<Box<RemoteWork>>,
+    /// The wall time of the transaction that made the job; `None` if the job was due at once.
     #[prost(uint64, optional, tag = "18")]
     pub(super) sent_ms: Option<u64>,
     /// The key that the program has chosen for the saga.
@@ -86,7 +86,7 @@ pub(crate) struct SendRecord {
     /// The [concurrency](super::concurrency) limit that the program has set.
     #[prost(message, optional, tag = "20")]
     pub(crate) limit: Option<Limit>,
-    /// The send's own options; `None` if the program has set none. Read them with [`policy`](Self::policy).
+    /// The job's own options; `None` if the program has set none. Read them with [`policy`](Self::policy).
     #[prost(message, optional, boxed, tag = "21")]
     pub(super) policy: Option<Box<StoredPolicy>>,
     /// True if the sender has chosen another tenant than its own. In that tenant, its principal may be another person.
@@ -95,19 +95,19 @@ pub(crate) struct SendRecord {
     /// True once the event `SendFailed` is recorded. If an operator's retry fails too, no second one follows.
     #[prost(bool, tag = "22")]
     pub(super) is_failure_recorded: bool,
-    /// The saga whose compensation this send repeats, as `COMMAND/KEY[/PRINCIPAL]`. It is only shown to operators.
+    /// The saga whose compensation this job repeats, as `COMMAND/KEY[/PRINCIPAL]`. It is only shown to operators.
     #[prost(string, optional, tag = "26")]
     pub(super) compensated_saga: Option<String>,
-    /// True if the program had declared its tenants. A send without a tenant is then meant to have none.
+    /// True if the program had declared its tenants. A job without a tenant is then meant to have none.
     #[prost(bool, tag = "27")]
     pub(super) knows_tenants: bool,
     /// The session of the process that has encoded the command from its handler's own type; otherwise zero.
     #[prost(uint64, tag = "28")]
     pub(super) written_in: u64,
-    /// The [follow-up](super::follow_up): the command that is sent if this send ends badly.
+    /// The [follow-up](super::follow_up): the command that is sent if this job ends badly.
     #[prost(message, optional, boxed, tag = "29")]
     pub(crate) or_else: Option<Box<StoredCommand>>,
-    /// Set if the send [recurs](super::recurring). The record then stands for the occurrence in its `context`.
+    /// Set if the job [recurs](super::recurring). The record then stands for the occurrence in its `context`.
     #[prost(message, optional, boxed, tag = "32")]
     pub(super) schedule: Option<Box<Recurrence>>,
     /// The wall time at which the first attempt was due; zero if that is unknown. `due` cannot tell that after a failure
@@ -116,10 +116,10 @@ pub(crate) struct SendRecord {
     pub(super) first_due_ms: u64,
 }
 
-impl SendRecord {
-    /// Makes a new send, and adds one to the leader's estimate of the number of sends.
+impl JobRecord {
+    /// Makes a new job, and adds one to the leader's estimate of the number of jobs.
     ///
-    /// The id is derived from `origin`, a text that says where the send comes from, such as a schedule and a time.
+    /// The id is derived from `origin`, a text that says where the job comes from, such as a schedule and a time.
     pub(crate) fn new(
         commands: &Commands,
         origin: &str,
@@ -145,19 +145,19 @@ impl SendRecord {
             && self.incarnation == commands.node.journal.incarnation()
     }
 
-    /// True for a send from before the program had tenants, unless another application may have it already. That one
+    /// True for a job from before the program had tenants, unless another application may have it already. That one
     /// would take it for a new call if it came again with a tenant.
     pub(crate) fn is_assignable(&self) -> bool {
-        !self.knows_tenants && self.context.tenant.is_none() && self.job.is_none()
+        !self.knows_tenants && self.context.tenant.is_none() && self.remote.is_none()
     }
 
-    /// The [`Cause`] that this send passes on to the sends that its handler makes, or to another application.
+    /// The [`Cause`] that this job passes on to the jobs that its handler makes, or to another application.
     pub(crate) fn cause_of_handler(&self) -> Cause {
         let is_saga = false;
         self.passed_cause(is_saga)
     }
 
-    /// The [`Cause`] of the saga that this send begins.
+    /// The [`Cause`] of the saga that this job begins.
     pub(super) fn cause_of_saga(&self) -> Cause {
         let is_saga = true;
         self.passed_cause(is_saga)
@@ -170,15 +170,15 @@ impl SendRecord {
         }
         let mut cause = recorded.cloned().unwrap_or_default();
         if recorded.is_some() {
-            // If the cause has no offset yet, it is the transaction that made this send, so use that transaction's
+            // If the cause has no offset yet, it is the transaction that made this job, so use that transaction's
             // offset.
             cause.offset = cause.offset.or(self.sent_at);
         }
 
-        // The *chain* is the sequence of subscribers, sends and sagas that has led here. Begin a new round (see
-        // `series`) if this command has occurred in the chain before, or if the send has no `cause`.
+        // The *chain* is the sequence of subscribers, jobs and sagas that has led here. Begin a new round (see
+        // `series`) if this command has occurred in the chain before, or if the job has no `cause`.
         let is_new_in_chain = cause.add(&self.command.name);
-        // A command that repeats in its chain is not postponed: a named send that repeats itself always replaces its
+        // A command that repeats in its chain is not postponed: a named job that repeats itself always replaces its
         // own predecessor.
         match cause.replaced.take() {
             Some(first) if is_new_in_chain => {
@@ -197,24 +197,24 @@ impl SendRecord {
         self.policy.as_deref().copied().unwrap_or_default()
     }
 
-    /// The principal who may read the status of this send, within the send's tenant.
+    /// The principal who may read the status of this job, within the job's tenant.
     pub(super) fn owner(&self) -> Option<&str> {
         let principal = self.context.principal.as_deref()?;
         if principal.is_empty() || self.is_for_other_tenant { None } else { Some(principal) }
     }
 
-    /// True if a route of this node serves the status of this send, which is called `name`.
+    /// True if a route of this node serves the status of this job, which is called `name`.
     pub(super) fn is_served(&self, commands: &Commands, name: &str) -> bool {
         self.owner().is_some() && commands.served_statuses.has(&self.command.name, name)
     }
 
-    /// True if the event of another failure has led to this send.
+    /// True if the event of another failure has led to this job.
     pub(super) fn follows_failure(&self) -> bool {
         let cause = self.cause.as_ref().or(self.series.as_deref());
         cause.is_some_and(|cause| cause.follows_failure)
     }
 
-    /// The value of a pointer that makes this send due at `due`.
+    /// The value of a pointer that makes this job due at `due`.
     pub(super) fn pointer_value(&self, due: Time) -> Bytes {
         let value = PointerValue {
             command: self.command.name.clone(),
@@ -243,7 +243,7 @@ impl SendRecord {
         self.due.is_none()
     }
 
-    /// True if the send was due at once, and will begin the saga of `command` with `key`.
+    /// True if the job was due at once, and will begin the saga of `command` with `key`.
     pub(crate) fn begins_saga(&self, command: &str, key: &str) -> bool {
         let is_due = self.sent_ms.is_none() && !self.is_dead_letter();
         is_due && self.command.name == command && self.key.as_deref() == Some(key)
@@ -260,33 +260,33 @@ impl SendRecord {
         }
     }
 
-    /// The key of the pointer of the send `name`; `None` for a dead letter.
+    /// The key of the pointer of the job `name`; `None` for a dead letter.
     pub(super) fn pointer(&self, name: &str) -> Option<StreamName> {
         Some(QUEUE.pointer(self.due?, self.nonce, name))
     }
 
-    /// When this node drops the send. A dead letter waits for an operator instead, and a send that was passed to
+    /// When this node drops the job. A dead letter waits for an operator instead, and a job that was passed to
     /// another application has an [`expiry_at_callee`](Self::expiry_at_callee).
     pub(super) fn expiry(&self) -> Option<Time> {
-        if self.job.is_some() || self.is_dead_letter() { None } else { self.policy().expiry() }
+        if self.remote.is_some() || self.is_dead_letter() { None } else { self.policy().expiry() }
     }
 
-    /// From when the attempts ask the other application to withdraw the send. Only its answer says whether the send has
-    /// run. A send with a saga key cannot be withdrawn, since the callee records nothing for such a send.
+    /// From when the attempts ask the other application to withdraw the job. Only its answer says whether the job has
+    /// run. A job with a saga key cannot be withdrawn, since the callee records nothing for such a job.
     pub(super) fn expiry_at_callee(&self) -> Option<Time> {
         if self.key.is_some() { None } else { self.policy().expiry() }
     }
 
-    /// The key of the second pointer of a send that expires. That pointer is urgent and has no limit, so the send
+    /// The key of the second pointer of a job that expires. That pointer is urgent and has no limit, so the job
     /// expires on time even behind a backlog.
     pub(super) fn expiry_pointer(&self, name: &str) -> Option<StreamName> {
-        // A dead letter has no pointers. Unlike `expiry`, this ignores `job`, which is set before the pointer is
+        // A dead letter has no pointers. Unlike `expiry`, this ignores `remote`, which is set before the pointer is
         // deleted.
         self.due?;
         Some(QUEUE.pointer(self.policy().expiry()?, self.nonce, name))
     }
 
-    /// Adds the record and a new pointer for `due` to `writes`. Without `due`, the send is a dead letter without a
+    /// Adds the record and a new pointer for `due` to `writes`. Without `due`, the job is a dead letter without a
     /// pointer.
     pub(crate) fn write(
         mut self,
@@ -308,7 +308,7 @@ impl SendRecord {
         writes.put(key(name), value);
 
         if let Some(pointer) = self.expiry_pointer(name)
-            && self.job.is_none()
+            && self.remote.is_none()
         {
             let command = self.command.name.clone();
             let value = PointerValue { command, is_urgent: true, ..PointerValue::default() };
@@ -317,7 +317,7 @@ impl SendRecord {
         if let Some(due) = due {
             let pointer = QUEUE.pointer(due, self.nonce, name);
             writes.put(pointer, self.pointer_value(due));
-            // The send is due after a delay, so record the journal time and the wall time with it. Journal time stands
+            // The job is due after a delay, so record the journal time and the wall time with it. Journal time stands
             // still while all nodes are stopped. The next leader measures such a downtime from these two values, and
             // shortens the delay by that much.
             if due.set_after.is_some() {
@@ -326,9 +326,9 @@ impl SendRecord {
         }
     }
 
-    /// The writes that remove the send and its pointer, on condition that its record is still at `offset`.
+    /// The writes that remove the job and its pointer, on condition that its record is still at `offset`.
     ///
-    /// This also sets `sent_at` to `offset` if it is `None`. The value is needed later, to run the send's handler and
+    /// This also sets `sent_at` to `offset` if it is `None`. The value is needed later, to run the job's handler and
     /// to write the record again.
     pub(super) fn removal(&mut self, name: &str, offset: Offset) -> Writes {
         self.sent_at.get_or_insert(offset.0);

@@ -1,4 +1,4 @@
-//! The state and the metrics of a node's sends and schedules. They live as long as the node.
+//! The state and the metrics of a node's jobs and schedules. They live as long as the node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,26 +18,26 @@ use crate::command::Commands;
 use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
 
-/// Finds out whether a subscriber takes the failure event of a name. The node passes this function in, so that `sends`
+/// Finds out whether a subscriber takes the failure event of a name. The node passes this function in, so that `jobs`
 /// does not depend on `subscribers`.
 pub(crate) type IsFailureWanted =
     for<'a> fn(&'a Commands, &'a str) -> BoxFuture<'a, Result<bool, Fault>>;
 
-/// The state of a node's sends that is kept when the ownership of jobs changes, as with a new leader. State that must
-/// be dropped at such a change is in [`SendJob`](super::SendJob).
-pub(crate) struct SendRuntime {
+/// The state of a node's jobs that is kept when the ownership of scheduled work changes, as with a new leader. State
+/// that must be dropped at such a change is in [`ScheduledJobs`](super::ScheduledJobs).
+pub(crate) struct JobRuntime {
     pub(super) scheduler: Arc<Scheduler>,
-    /// For the sends that other applications run.
+    /// For the jobs that other applications run.
     pub(super) calls: Arc<Calls>,
     /// The schedules that this program has declared.
     pub(crate) schedules: Vec<CheckedSchedule>,
-    /// The schedules that are due but have not made their send yet. Maps a schedule's name to the wall time at which it
+    /// The schedules that are due but have not made their job yet. Maps a schedule's name to the wall time at which it
     /// was due.
     pub(super) due_schedules: Mutex<BTreeMap<String, u64>>,
     pub(super) is_failure_wanted: IsFailureWanted,
     /// What the node last found out about subscribers of `SendFailed`.
     pub(super) wanted: Mutex<Option<WantedAt>>,
-    pub(super) metrics: SendMetrics,
+    pub(super) metrics: JobMetrics,
 }
 
 /// Whether a subscriber took `SendFailed`, at a time of the host's clock and an offset of the journal.
@@ -48,27 +48,27 @@ pub(super) struct WantedAt {
     pub(super) applied: Offset,
 }
 
-pub(super) struct SendMetrics {
-    /// The number of waiting sends and of dead letters. Only the leader reports them, so that the values can be summed
+pub(super) struct JobMetrics {
+    /// The number of waiting jobs and of dead letters. Only the leader reports them, so that the values can be summed
     /// over the cluster.
     pub(super) open: FixedFamily<Gauge>,
-    /// The waiting sends that keep failing; zero except on the leader.
+    /// The waiting jobs that keep failing; zero except on the leader.
     pub(super) failing: Gauge,
     pub(super) backlogs: BacklogMetrics,
     /// The attempts, by their outcome.
     attempts: FixedFamily<Counter>,
-    /// The sends that began no saga, because a saga with their key existed already.
+    /// The jobs that began no saga, because a saga with their key existed already.
     pub(super) joined_sagas: Counter,
 }
 
-impl SendRuntime {
+impl JobRuntime {
     pub(crate) fn new(
         calls: Arc<Calls>,
         schedules: Vec<CheckedSchedule>,
         is_failure_wanted: IsFailureWanted,
         metrics: &Metrics,
     ) -> Arc<Self> {
-        let metrics = SendMetrics {
+        let metrics = JobMetrics {
             open: metrics.add("sends", "Sends that have not run, as reported by the leader", None),
             failing: metrics.add(
                 "sends_failing",
@@ -112,10 +112,10 @@ impl SendRuntime {
     }
 }
 
-impl SendMetrics {
+impl JobMetrics {
     pub(super) fn count_attempt(&self, outcome: &'static str) {
         self.attempts.get_or_create(&[("outcome", outcome)]).inc();
     }
 }
 
-catga_vocabulary::debug_struct!(SendRuntime, |sends| node: sends.scheduler.node.name);
+catga_vocabulary::debug_struct!(JobRuntime, |jobs| node: jobs.scheduler.node.name);

@@ -1,14 +1,14 @@
-//! Begins the saga of a send whose command is a saga. Also checks the key of a send when the send is made.
+//! Begins the saga of a job whose command is a saga. Also checks the key of a job when the job is made.
 //!
-//! The key of the saga is the send's id, or the key that the program has chosen with `.key(…)`. If a saga with the
-//! chosen key exists and has the same payload, the send *joins* it: the send is done, and begins nothing.
+//! The key of the saga is the job's id, or the key that the program has chosen with `.key(…)`. If a saga with the
+//! chosen key exists and has the same payload, the job *joins* it: the job is done, and begins nothing.
 
 use std::sync::{Arc, Weak};
 
 use catga_engine::IdempotencyKey;
 use catga_vocabulary::{Context, EncodedCommand, Fault, FaultCode};
 
-use super::SendRecord;
+use super::JobRecord;
 use super::concurrency::LanePlace;
 use crate::command::Commands;
 use crate::command::admission::call_context::idempotency_key;
@@ -23,9 +23,9 @@ use crate::sagas::records::event::RunStart;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::start::dispatch::KEY_BYTES_MAX;
 
-/// Rejects the `key` of a send if it is invalid, or if the command is no saga of this application.
+/// Rejects the `key` of a job if it is invalid, or if the command is no saga of this application.
 ///
-/// If this node lacks the handler, it cannot tell whether the command is a saga. The node that runs the send checks
+/// If this node lacks the handler, it cannot tell whether the command is a saga. The node that runs the job checks
 /// that later.
 pub(super) fn check_key_of_send(
     commands: &Commands,
@@ -54,44 +54,44 @@ pub(super) fn check_key_of_send(
 /// The parts of the effect that begins a saga.
 pub(super) struct SagaStart {
     pub(super) writes: Writes,
-    /// Set if another release may run a call with the send's key in a `Tx`. The engine commits only one of the two.
+    /// Set if another release may run a call with the job's key in a `Tx`. The engine commits only one of the two.
     pub(super) key: Option<IdempotencyKey>,
 }
 
-/// Returns what begins the saga of `send`, or `None` if that saga exists already. `payload` is the send's
+/// Returns what begins the saga of `job`, or `None` if that saga exists already. `payload` is the job's
 /// command in the current schema.
 ///
 /// # Errors
-/// Besides faults of the journal: when the send has a key, and the saga of that key has another payload.
+/// Besides faults of the journal: when the job has a key, and the saga of that key has another payload.
 pub(super) async fn begin_by_send(
     commands: &Commands,
-    send: &SendRecord,
+    job: &JobRecord,
     schemas: &CommandSchemas,
     payload: &[u8],
 ) -> Result<Option<SagaStart>, Fault> {
     let journal = &*commands.node.journal;
-    let name = &send.command.name;
+    let name = &job.command.name;
     // The record of an occurrence is as old as the occurrence before it, whose events its saga must not get.
-    let is_occurrence = send.schedule.is_some();
+    let is_occurrence = job.schedule.is_some();
     let mut start = RunStart {
-        input: send.command.clone(),
-        context: send.context.clone(),
+        input: job.command.clone(),
+        context: job.context.clone(),
         digest: (schemas.digest)(payload),
-        events_from: if is_occurrence { Some(journal.applied().get().0 + 1) } else { send.sent_at },
-        cause: Some(send.cause_of_saga()),
+        events_from: if is_occurrence { Some(journal.applied().get().0 + 1) } else { job.sent_at },
+        cause: Some(job.cause_of_saga()),
         id_salt: commands.node.saga_id_salt.unwrap_or(0),
         id_shard: commands.node.shard_of_saga_ids().await?,
         ..RunStart::default()
     };
-    // A send with a key acts as if its sender had called the saga directly with that key. `call` is the context of that
-    // imagined call, and stays `None` for a send without a key.
+    // A job with a key acts as if its sender had called the saga directly with that key. `call` is the context of that
+    // imagined call, and stays `None` for a job without a key.
     let mut call = None;
-    let id = match &send.key {
+    let id = match &job.key {
         Some(key) => {
             start.tuple_order = (schemas.order)(payload).map_or(0, |order| order.lists);
-            SagaId::of_key(journal, name, key, call.insert(context_of_call(send, key))).await?
+            SagaId::of_key(journal, name, key, call.insert(context_of_call(job, key))).await?
         }
-        None => SagaId::new(name, &send.id, send.context.principal.as_deref()),
+        None => SagaId::new(name, &job.id, job.context.principal.as_deref()),
     };
     start.id_key = commands.secrets.for_saga(id.stream()).await?;
 
@@ -119,17 +119,17 @@ pub(super) async fn begin_by_send(
     if let Some(key) = &key {
         writes.append(admit_saga(journal, name, key).await?);
     }
-    LanePlace::occupy(send, saga.id.stream(), &mut writes);
+    LanePlace::occupy(job, saga.id.stream(), &mut writes);
     let key = if commands.node.peers.is_some() { key } else { None };
     Ok(Some(SagaStart { writes, key }))
 }
 
 /// The context with which the sender would have called the saga directly with `key`.
-fn context_of_call(send: &SendRecord, key: &str) -> Box<Context> {
-    let mut context = Box::new(send.context.to_context());
+fn context_of_call(job: &JobRecord, key: &str) -> Box<Context> {
+    let mut context = Box::new(job.context.to_context());
     context.key = Some(key.into());
     // An idempotency key is normally scoped to its caller. This key belongs to the program, so it gets the empty scope,
-    // which is the same whichever principal has made the send.
+    // which is the same whichever principal has made the job.
     context.key_owner = Some(Arc::default());
     context
 }

@@ -1,7 +1,7 @@
 //! Schedules: commands that are sent at the times of a cron expression, such as each night at 3:00.
 //!
-//! Each such time is an *occurrence*, and becomes one ordinary send. A schedule has one record in the journal, which
-//! says up to which time its occurrences are sent. One effect makes the send and advances the record, so an occurrence
+//! Each such time is an *occurrence*, and becomes one ordinary job. A schedule has one record in the journal, which
+//! says up to which time its occurrences are sent. One effect makes the job and advances the record, so an occurrence
 //! is sent once, whichever node leads.
 //!
 //! This file has the public types with which a program declares a schedule.
@@ -9,7 +9,7 @@
 //! - [`record`] has the record of a schedule.
 //! - [`firing`] has the task that waits for each occurrence and sends it. Its header lists a schedule's states.
 //! - [`catch_up`] decides which occurrence is next after an edit, a pause or an outage, by the rules in [`missed`].
-//! - [`occurrence`] finds the schedule that has made a send or a saga, and reports an occurrence that fails.
+//! - [`occurrence`] finds the schedule that has made a job or a saga, and reports an occurrence that fails.
 //! - [`status`] has the requests of operators.
 //! - [`cron`] computes the times of an expression, and [`dialect`] translates the cron syntax of other schedulers, such
 //!   as Quartz.

@@ -1,7 +1,7 @@
-//! Turns the `tx.send` and `tx.unsend` calls of a transaction into writes. Each send gets a record, and a *pointer*: a
-//! second record, whose key tells the scheduler when the send is due.
+//! Turns the `tx.send` and `tx.unsend` calls of a transaction into writes. Each job gets a record, and a *pointer*: a
+//! second record, whose key tells the scheduler when the job is due.
 //!
-//! The writes become part of the transaction's own effect. So a send exists exactly if its transaction has committed.
+//! The writes become part of the transaction's own effect. So a job exists exactly if its transaction has committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,42 +10,42 @@ use catga_vocabulary::{Due, EncodedCommand, Fault, FaultCode, StagedSend, Timest
 use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
 use super::saga_start::check_key_of_send;
-use super::{SendRecord, follow_up, key, recurring};
-use crate::calls::request::check_names_of_job;
+use super::{JobRecord, follow_up, key, recurring};
+use crate::calls::request::check_names_of_work;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::jobs::ids::origin_of_send;
 use crate::command::jobs::names::check_commands;
-use crate::command::jobs::{Cause, SendOrigin};
+use crate::command::jobs::{Cause, JobOrigin};
 use crate::command::stored::StoredContext;
 use crate::scheduler::limiter::Limit;
 use crate::scheduler::stored_command::check_size;
 use crate::scheduler::time::Now;
 
-/// Returns the writes for the `sends` of one transaction.
+/// Returns the writes for the `jobs` of one transaction.
 ///
 /// # Errors
-/// When the cluster cannot run jobs, the sends would exceed `limits.sends`, a key is invalid, or a command is too
+/// When the cluster cannot run jobs, the jobs would exceed `limits.sends`, a key is invalid, or a command is too
 /// large.
 pub(crate) fn stage(
     commands: &Commands,
-    sends: &[StagedSend],
-    sender: &SendOrigin<'_>,
+    jobs: &[StagedSend],
+    sender: &JobOrigin<'_>,
 ) -> Result<Writes, Fault> {
     commands.node.check_jobs()?;
-    check_room(commands, sends, sender)?;
+    check_room(commands, jobs, sender)?;
     let now = Now::of(commands);
     let mut context = StoredContext::new(sender.context, sender.id);
-    // What an occurrence sends is no occurrence.
+    // What an occurrence jobs is no occurrence.
     context.occurrence_ms = 0;
-    if sends.len() > 1 {
-        check_commands(sends)?;
+    if jobs.len() > 1 {
+        check_commands(jobs)?;
     }
 
     let mut writes = Writes::default();
-    let series = commands_of_series(sends);
-    for (index, send) in sends.iter().enumerate() {
-        match send {
+    let series = commands_of_series(jobs);
+    for (index, job) in jobs.iter().enumerate() {
+        match job {
             StagedSend::Send {
                 command,
                 due,
@@ -61,7 +61,7 @@ pub(crate) fn stage(
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;
                 }
-                check_names_of_job(commands, command, sender.context).map_err(Fault::invalid)?;
+                check_names_of_work(commands, command, sender.context).map_err(Fault::invalid)?;
                 let origin = origin_of_send(&sender.origin, index, command);
                 let is_of_series = series.contains(&*command.name);
                 let mut record = record_of(commands, &origin, command, context.clone())?;
@@ -85,7 +85,7 @@ pub(crate) fn stage(
                 let cause = cause_of_send(sender, name.as_deref());
                 let is_due_at_once = *due == Due::NOW;
                 record.series = is_of_series.then(|| Box::new(cause.clone()));
-                // In a series, only a send that is due at once gets a `cause`. Without one, a send begins a new round:
+                // In a series, only a job that is due at once gets a `cause`. Without one, a job begins a new round:
                 // see `commands_of_series`.
                 record.cause = (!is_of_series || is_due_at_once).then_some(cause);
                 record.sent_ms = (!is_due_at_once).then(|| now.wall.as_millis());
@@ -107,7 +107,7 @@ pub(crate) fn stage(
     Ok(writes)
 }
 
-/// The wall time at which a send becomes due.
+/// The wall time at which a job becomes due.
 fn wall_time_of(due: Due, now: Now) -> Timestamp {
     match due {
         Due::After(wait) => now.wall_at(now.after(wait)),
@@ -116,30 +116,30 @@ fn wall_time_of(due: Due, now: Now) -> Timestamp {
 }
 
 #[cold]
-fn status_without_name(send: &SendRecord) -> Fault {
-    let command = &send.command.name;
+fn status_without_name(job: &JobRecord) -> Fault {
+    let command = &job.command.name;
     Fault::invalid(format!("cannot send `{command}`: `keep_status` needs a name; add `.named(…)`"))
 }
 
 #[cold]
-fn served_without_status(send: &SendRecord) -> Fault {
-    let command = &send.command.name;
+fn served_without_status(job: &JobRecord) -> Fault {
+    let command = &job.command.name;
     Fault::internal(format!(
         "cannot send `{command}`: a route serves its status, and would not find it after its end; add \
          `.keep_status(Duration::from_hours(24))`"
     ))
 }
 
-/// Fails if the new `sends` would exceed `limits.sends`.
+/// Fails if the new `jobs` would exceed `limits.sends`.
 fn check_room(
     commands: &Commands,
-    sends: &[StagedSend],
-    sender: &SendOrigin<'_>,
+    jobs: &[StagedSend],
+    sender: &JobOrigin<'_>,
 ) -> Result<(), Fault> {
-    let new = sends.iter().filter(|send| matches!(send, StagedSend::Send { .. })).count();
-    // If the sender is itself a send or a saga, its first new send is not checked against the limit. Otherwise work in
-    // which each send makes the next could not finish once the limit is reached.
-    let counted = if sender.is_job { new.saturating_sub(1) } else { new };
+    let new = jobs.iter().filter(|job| matches!(job, StagedSend::Send { .. })).count();
+    // If the sender is itself a job or a saga, its first new job is not checked against the limit. Otherwise work in
+    // which each job makes the next could not finish once the limit is reached.
+    let counted = if sender.is_joined { new.saturating_sub(1) } else { new };
     if commands.sends.has_room(counted, commands.node.limits.sends) {
         return Ok(());
     }
@@ -150,9 +150,9 @@ fn check_room(
     Err(Fault::no_room(message))
 }
 
-/// The [`Cause`] that `sender` passes on to a new send: the event or command that has led to it. If the new send
-/// replaces an earlier send with the same `name`, the result also records the earlier send's cause.
-fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
+/// The [`Cause`] that `sender` passes on to a new job: the event or command that has led to it. If the new job
+/// replaces an earlier job with the same `name`, the result also records the earlier job's cause.
+fn cause_of_send(sender: &JobOrigin<'_>, name: Option<&str>) -> Cause {
     let mut cause = sender.cause.cloned().unwrap_or_default();
     if let Some(replaced) = name.and_then(|name| sender.replaced?.causes.get(name)) {
         cause.replaced = Some(replaced.clone());
@@ -163,19 +163,19 @@ fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
 /// The names of the commands that form a *series*: the transaction sends them more than once, for different times, such
 /// as reminders after 1, 3 and 7 days.
 ///
-/// A saga gets the events since the [`Cause`] of its send, and all sends of a series have the same cause. So a send
+/// A saga gets the events since the [`Cause`] of its job, and all jobs of a series have the same cause. So a job
 /// that is not due at once begins a new *round*: its saga gets an event from before the round only if no other saga has
 /// received it. Where the round begins depends on the command:
 ///
 /// - If the command's handler sends the saga, the round begins when that handler runs. So each instalment gets a
 ///   payment of its own.
-/// - If the command is itself a saga of this application, the round begins at this transaction, for all these sends
+/// - If the command is itself a saga of this application, the round begins at this transaction, for all these jobs
 ///   alike. So their sagas all get the same later event.
-fn commands_of_series(sends: &[StagedSend]) -> BTreeSet<&str> {
+fn commands_of_series(jobs: &[StagedSend]) -> BTreeSet<&str> {
     let mut first_dues = BTreeMap::new();
     let mut series = BTreeSet::new();
-    for send in sends {
-        let StagedSend::Send { command, due, schedule: None, .. } = send else { continue };
+    for job in jobs {
+        let StagedSend::Send { command, due, schedule: None, .. } = job else { continue };
         let first_due = *first_dues.entry(&*command.name).or_insert(*due);
         if first_due != *due {
             series.insert(&*command.name);
@@ -184,16 +184,16 @@ fn commands_of_series(sends: &[StagedSend]) -> BTreeSet<&str> {
     series
 }
 
-/// The record of a send of `command`, without its options.
+/// The record of a job of `command`, without its options.
 fn record_of(
     commands: &Commands,
     origin: &str,
     command: &EncodedCommand,
     context: StoredContext,
-) -> Result<SendRecord, Fault> {
+) -> Result<JobRecord, Fault> {
     let has_own_type = commands.check_type(command).map_err(Fault::invalid)?;
     check_size(commands, command).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
-    let mut record = SendRecord::new(commands, origin, command.into(), context);
+    let mut record = JobRecord::new(commands, origin, command.into(), context);
     if has_own_type {
         record.written_in = commands.ids.session().0;
     }

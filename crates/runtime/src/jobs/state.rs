@@ -1,4 +1,4 @@
-//! Tells a program what has become of a named send: [`Sends::state`].
+//! Tells a program what has become of a named job: [`Sends::state`].
 
 use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{
@@ -6,16 +6,16 @@ use catga_vocabulary::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::kept_status::{KeptStatus, SendEnd, ended_key, open_key};
+use super::kept_status::{JobEnd, KeptStatus, ended_key, open_key};
 use super::progress::{Progress, StoredProgress};
-use super::stored::StoredSend;
-use super::{SendRuntime, Sends};
+use super::stored::StoredJob;
+use super::{JobRuntime, Sends};
 use crate::base::context::NodeContext;
 use crate::base::failure_events::send_name;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::{read, unreadable};
 
-/// What has become of a named send. `R` is the reply of its command, and `E` the rejection.
+/// What has become of a named job. `R` is the reply of its command, and `E` the rejection.
 ///
 /// # Example
 /// ```
@@ -38,7 +38,7 @@ use crate::command::stored::{read, unreadable};
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum SendState<R, E> {
-    /// The send is not due yet, waits for a worker or a retry, or runs and has reported no progress.
+    /// The job is not due yet, waits for a worker or a retry, or runs and has reported no progress.
     Pending {
         /// The number of failed attempts.
         attempts: u32,
@@ -49,9 +49,9 @@ pub enum SendState<R, E> {
     Rejected(E),
     /// The command is a saga, and has begun. [`Node::saga`](crate::Node::saga) has its further state.
     SagaBegun,
-    /// The send is a dead letter, or was one until it was discarded.
+    /// The job is a dead letter, or was one until it was discarded.
     Dead,
-    /// The send was removed, or replaced by one that keeps no status. A handler without a `Tx` may still have run.
+    /// The job was removed, or replaced by one that keeps no status. A handler without a `Tx` may still have run.
     Cancelled,
     /// The time of `expires_after` has passed.
     Expired,
@@ -64,27 +64,27 @@ pub enum SendState<R, E> {
     },
 }
 
-/// The state of a send, for the route that serves it.
+/// The state of a job, for the route that serves it.
 #[derive(Debug)]
 pub struct ServedState<R, E> {
     /// As [`Sends::own_state`] returns it.
     pub state: SendState<R, E>,
-    /// True if the send is `Pending` although its handler runs.
+    /// True if the job is `Pending` although its handler runs.
     pub runs_without_progress: bool,
 }
 
-/// What the journal has under the name of a send.
+/// What the journal has under the name of a job.
 enum Found {
     Pending { attempts: u32, running: Option<StoredProgress>, keeps_status: bool },
     Ended(KeptStatus),
 }
 
-/// The send that a reader asks for.
+/// The job that a reader asks for.
 #[derive(Clone, Copy)]
 struct Wanted<'a> {
     command: &'a str,
     tenant: Option<&'a str>,
-    /// `None` if the send may have any owner, or none.
+    /// `None` if the job may have any owner, or none.
     owner: Option<&'a str>,
 }
 
@@ -111,13 +111,13 @@ impl Found {
 }
 
 impl Sends<'_> {
-    /// What has become of the send `name`, whose command is a `C`.
+    /// What has become of the job `name`, whose command is a `C`.
     ///
-    /// After its end, a send is found only for the time of its [`keep_status`](catga_vocabulary::SendOptions::keep_status).
-    /// The result is `None` after that time, for an unknown name, for the send of another command, and for
-    /// a send of another tenant than that of the current call.
+    /// After its end, a job is found only for the time of its
+    /// [`keep_status`](catga_vocabulary::SendOptions::keep_status). The result is `None` after that time, for an
+    /// unknown name, for the job of another command, and for a job of another tenant than that of the current call.
     ///
-    /// The read is linearizable, and works on any node. With shards, ask the shard whose transaction has made the send.
+    /// The read is linearizable, and works on any node. With shards, ask the shard whose transaction has made the job.
     /// A reply of an earlier release is upcast by the command's `past_reply`.
     ///
     /// # Errors
@@ -135,10 +135,10 @@ impl Sends<'_> {
     }
 
     /// As [`state`](Self::state), but `None` unless the current call has the principal and the tenant that have made
-    /// the send. A send that was made without a principal, or for another tenant, has no such owner.
+    /// the job. A job that was made without a principal, or for another tenant, has no such owner.
     ///
     /// # Errors
-    /// Also `internal` if the send has not ended and lacks `keep_status`, since it would not be found after its end.
+    /// Also `internal` if the job has not ended and lacks `keep_status`, since it would not be found after its end.
     pub async fn own_state<C: Command>(
         self,
         name: &(impl StreamKey + Sync + ?Sized),
@@ -161,7 +161,7 @@ impl Sends<'_> {
         Ok(Some(ServedState { state: found.state::<C>(name)?, runs_without_progress }))
     }
 
-    /// Declares that a route serves the sends of `command` whose names have `parts`. A part may have one parameter in
+    /// Declares that a route serves the jobs of `command` whose names have `parts`. A part may have one parameter in
     /// braces.
     #[doc(hidden)]
     pub fn serve_status(self, command: &'static str, parts: &[String]) {
@@ -170,12 +170,12 @@ impl Sends<'_> {
     }
 }
 
-/// Finds the send `name` of `command` or its kept status, if the current caller is its owner.
-async fn find_own(sends: &SendRuntime, name: &str, command: &str) -> Result<Option<Found>, Fault> {
+/// Finds the job `name` of `command` or its kept status, if the current caller is its owner.
+async fn find_own(jobs: &JobRuntime, name: &str, command: &str) -> Result<Option<Found>, Fault> {
     let Context { principal, tenant, .. } = Context::current();
     let Some(principal) = principal else { return Ok(None) };
     let wanted = Wanted { command, tenant: tenant.as_deref(), owner: Some(&*principal) };
-    match find(sends, name, wanted).await? {
+    match find(jobs, name, wanted).await? {
         Some(Found::Pending { keeps_status: false, .. }) => Err(Fault::internal(format!(
             "a send of `{command}` keeps no status, and would not be found after its end; add `.keep_status(…)`"
         ))),
@@ -183,9 +183,9 @@ async fn find_own(sends: &SendRuntime, name: &str, command: &str) -> Result<Opti
     }
 }
 
-/// Finds the send `name` or its kept status, if it is the `wanted` one.
-async fn find(sends: &SendRuntime, name: &str, wanted: Wanted<'_>) -> Result<Option<Found>, Fault> {
-    let node = &sends.scheduler.node;
+/// Finds the job `name` or its kept status, if it is the `wanted` one.
+async fn find(jobs: &JobRuntime, name: &str, wanted: Wanted<'_>) -> Result<Option<Found>, Fault> {
+    let node = &jobs.scheduler.node;
     node.check_tenant(wanted.tenant)?;
     node.current_journal().await?;
     if let Some(tenant) = wanted.tenant
@@ -193,7 +193,7 @@ async fn find(sends: &SendRuntime, name: &str, wanted: Wanted<'_>) -> Result<Opt
     {
         return Ok(Some(found));
     }
-    // Earlier releases have stored the sends of tenants under the plain name too.
+    // Earlier releases have stored the jobs of tenants under the plain name too.
     find_stored(node, name, wanted).await
 }
 
@@ -204,21 +204,21 @@ async fn find_stored(
 ) -> Result<Option<Found>, Fault> {
     let journal = &*node.journal;
 
-    // The records are read one by one. The loop repeats if the send has begun or ended meanwhile: both change its open
-    // status, and a send that has just ended must not look cancelled.
+    // The records are read one by one. The loop repeats if the job has begun or ended meanwhile: both change its open
+    // status, and a job that has just ended must not look cancelled.
     loop {
         let open = read::<KeptStatus>(journal, &open_key(name)).await?;
-        if let Some(send) = StoredSend::read(journal, name).await? {
-            let record = &send.record;
+        if let Some(job) = StoredJob::read(journal, name).await? {
+            let record = &job.record;
             if !wanted.is(&record.command.name, record.context.tenant.as_deref(), record.owner()) {
                 return Ok(None);
             }
             return Ok(Some(if record.is_dead_letter() {
-                Found::Ended(KeptStatus { end: SendEnd::Dead.into(), ..KeptStatus::default() })
+                Found::Ended(KeptStatus { end: JobEnd::Dead.into(), ..KeptStatus::default() })
             } else {
                 Found::Pending {
                     attempts: record.failures.attempts,
-                    running: StoredProgress::read(journal, name, &send).await?,
+                    running: StoredProgress::read(journal, name, &job).await?,
                     // A schedule has no end whose status it could keep.
                     keeps_status: record.policy().keep_status_ms > 0 || record.schedule.is_some(),
                 }
@@ -245,17 +245,17 @@ fn decode<C: Command>(
 ) -> Result<SendState<C::Reply, C::Error>, Fault> {
     let to_fault = |why: String| unreadable(&ended_key(name), why);
     let result = match status.end() {
-        SendEnd::Cancelled => return Ok(SendState::Cancelled),
-        SendEnd::SagaBegun => return Ok(SendState::SagaBegun),
-        SendEnd::Dead => return Ok(SendState::Dead),
-        SendEnd::Expired => return Ok(SendState::Expired),
-        SendEnd::AnswerLost => return Err(answer_lost(name)),
-        SendEnd::Replied => {
+        JobEnd::Cancelled => return Ok(SendState::Cancelled),
+        JobEnd::SagaBegun => return Ok(SendState::SagaBegun),
+        JobEnd::Dead => return Ok(SendState::Dead),
+        JobEnd::Expired => return Ok(SendState::Expired),
+        JobEnd::AnswerLost => return Err(answer_lost(name)),
+        JobEnd::Replied => {
             let schemas = CommandSchemas::of::<C>();
             let reply = schemas.reply_of(C::NAME, Some(status.version), &status.answer);
             StepResult::Reply(reply.map_err(to_fault)?)
         }
-        SendEnd::Rejected => {
+        JobEnd::Rejected => {
             let code = status.code.map(Into::into);
             StepResult::Rejection(EncodedRejection { payload: status.answer, code })
         }

@@ -96,7 +96,7 @@ impl Singleton {
             Some(Vec::from_iter(finding))
         });
 
-        let scheduler = node.0.jobs.scheduler.clone();
+        let scheduler = node.0.scheduling.scheduler.clone();
         let leases = node.0.leases.clone();
         // Hold the node weakly: a singleton that is only waiting for its lease must not keep a dropped node running.
         let weak_node = Arc::downgrade(&node.0);

@@ -1,9 +1,9 @@
 //! Makes the backups of a node, on request or by a schedule, and counts them in the metrics.
 //!
 //! The journal copies its own files, and [`ViewCopies`] adds the views. This module sets the remaining options of a
-//! backup: the list of erased people to store with it, a note if the node's jobs are *held* (kept from running), and
-//! which older backups it may remove. A [`Backups`] value carries these options, and names the destination: a directory
-//! or a bucket.
+//! backup: the list of erased people to store with it, a note if the node's work items are *held* (kept from running),
+//! and which older backups it may remove. A [`Backups`] value carries these options, and names the destination: a
+//! directory or a bucket.
 //!
 //! - [`schedule`]: where scheduled backups go and how often, from the program and from the settings.
 //! - [`gate`] and [`refusal`]: whether the journal continues these backups, and so may serve.
@@ -253,8 +253,8 @@ fn task_aborted() -> BackupError {
 /// True if this journal may be a *test copy*: restored from a backup to try something out, while the original still
 /// runs. The other reason for a restore is to replace a lost journal.
 ///
-/// A test copy is recognized by its held jobs. They are held either by `CATGA_HOLD_JOBS`, or because no operator has
-/// run `resume` since the restore.
+/// A test copy is recognized by its held work items. They are held either by `CATGA_HOLD_JOBS`, or because no operator
+/// has run `resume` since the restore.
 async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
     if commands.node.supervisor.is_held() || commands.pauses.is_held() {
         return Ok(true);
@@ -276,8 +276,8 @@ async fn awaits_first_resume(commands: &Commands) -> Result<bool, Fault> {
 
 /// Changes `into` to remove no older backup, if a module is moving to another application.
 ///
-/// The new application starts from the backup that `imports hand-over` has made, and no other backup has the jobs of
-/// the module. So that backup must stay until the new application has answered.
+/// The new application starts from the backup that `imports hand-over` has made, and no other backup has the work items
+/// of the module. So that backup must stay until the new application has answered.
 async fn keep_all_while_module_moves(commands: &Commands, into: Backups) -> Backups {
     // A damaged index must not prevent a backup. Keeping all backups is the safe choice then.
     let Ok(imports) = ImportRecord::all(&*commands.node.journal).await else {

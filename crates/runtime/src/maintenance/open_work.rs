@@ -1,4 +1,4 @@
-//! Finds the age of the oldest unfinished work: a dead letter, a waiting send or an open saga.
+//! Finds the age of the oldest unfinished work: a dead letter, a waiting job or an open saga.
 //!
 //! Such work may still repeat or compensate a step that ran in the program's own database. That database's command
 //! table has a row for each step, and an inbox deletes the old rows. The inbox asks for this age, so that it keeps the
@@ -12,27 +12,27 @@ use catga_vocabulary::{Fault, Offset};
 
 use crate::base::context::NodeContext;
 use crate::jobs;
-use crate::jobs::SendRecord;
+use crate::jobs::JobRecord;
 use crate::sagas;
 use crate::sagas::SagaRecord;
 use crate::scheduler::listing::RecordScan;
 use crate::subscribers::oldest_dead_letter;
 
-/// Returns the age of the oldest dead letter, waiting send or open saga; zero if there is none.
+/// Returns the age of the oldest dead letter, waiting job or open saga; zero if there is none.
 pub(crate) async fn open_for(node: &NodeContext) -> Result<Duration, Fault> {
     let journal = node.current_journal().await?;
     let now_ms = node.host.wall_ms();
 
-    // The retry of a dead letter may make a send, and a send may start a saga. The three kinds are read in that order,
+    // The retry of a dead letter may make a job, and a job may start a saga. The three kinds are read in that order,
     // so that work which changes its kind during these reads is not missed.
     let mut oldest_offset = oldest_dead_letter(journal).await?;
     let mut waiting_sends = RecordScan::new(journal, jobs::PREFIX, "");
-    while let Some(send) = waiting_sends.next::<SendRecord>().await? {
+    while let Some(send) = waiting_sends.next::<JobRecord>().await? {
         let sent_at = send.record.sent_at.map_or(send.offset, Offset);
         oldest_offset = Some(oldest_offset.unwrap_or(sent_at).min(sent_at));
     }
 
-    // Dead letters and sends are dated by an offset, and sagas by a wall time.
+    // Dead letters and jobs are dated by an offset, and sagas by a wall time.
     let mut since_ms = match oldest_offset {
         Some(offset) => effect_time_ms(journal, offset).await?,
         None => now_ms,

@@ -6,9 +6,10 @@ use catga_vocabulary::{Fault, NO_CONTEXT, Timestamp};
 use crate::command::Commands;
 use crate::command::commit::{InternalEffect, Writes};
 
-/// Commits `writes` and `directive` as one effect that no job or call has caused, and returns the engine's verdict.
+/// Commits `writes` and `directive` as one effect that no work item or call has caused, and returns the engine's
+/// verdict.
 ///
-/// Unlike `Committer::commit_writes`, which jobs use, this also commits on a node whose release is too old to read all
+/// Unlike `Committer::commit_writes`, which items use, this also commits on a node whose release is too old to read all
 /// of the journal's events.
 pub(crate) async fn commit(
     commands: &Commands,

@@ -1,13 +1,13 @@
-//! Finds out from the history which work has recorded an effect: a command, a send, a subscriber or another
+//! Finds out from the history which work has recorded an effect: a command, a job, a subscriber or another
 //! application. The dashboard builds its tree of causes from this, which shows for example that an order has caused a
-//! send, and that the send has caused a payment.
+//! job, and that the job has caused a payment.
 //!
 //! An effect does not name its author, so this module infers the author from the records that the effect writes. An
-//! effect that moves the cursor of a subscriber comes from that subscriber. Each send has a *pointer*, a record that
-//! says when the send is due. An effect that deletes this pointer comes from an attempt at that send. The module keeps
+//! effect that moves the cursor of a subscriber comes from that subscriber. Each job has a *pointer*, a record that
+//! says when the job is due. An effect that deletes this pointer comes from an attempt at that job. The module keeps
 //! no state.
 //!
-//! It also reads the details that the tree shows, such as the state of a send or a saga. And `history_readers` tells a
+//! It also reads the details that the tree shows, such as the state of a job or a saga. And `history_readers` tells a
 //! compaction what it must keep of old effects.
 
 use catga_engine::RecordWrite;
@@ -17,13 +17,13 @@ use catga_vocabulary::{Fault, Offset, Position, RecordedEvent, StreamName};
 use crate::applications::copies::cursor::copied_from;
 use crate::calls::ImportRecord;
 use crate::calls::receipt::Receipt;
-use crate::command::admission::job_keys;
+use crate::command::admission::work_keys;
 use crate::command::jobs::PassedCause;
 use crate::command::lineage::Lineage;
 use crate::command::stored::decode;
 use crate::jobs;
-use crate::jobs::SendRecord;
-use crate::jobs::stored::StoredSend;
+use crate::jobs::JobRecord;
+use crate::jobs::stored::StoredJob;
 use crate::node::NodeInner;
 use crate::sagas;
 use crate::sagas::{OpenSaga, SagaName};
@@ -42,22 +42,22 @@ pub struct Trail {
     pub effect: EffectOutline,
     /// The work that has recorded the effect.
     pub actor: Actor,
-    /// For each send that the effect creates: the name of the send, and the name of its command.
+    /// For each job that the effect creates: the name of the job, and the name of its command.
     pub sends: Vec<(String, String)>,
     /// The sagas whose records the effect changes.
     pub sagas: Vec<StreamName>,
-    /// Set if this is the first effect of a send or a step of another application.
+    /// Set if this is the first effect of a job or a step of another application.
     pub sender: Option<JobSender>,
 }
 
-/// The send, step or compensation of another application that has led to an effect.
+/// The job, step or compensation of another application that has led to an effect.
 #[derive(Clone, Debug)]
 pub struct JobSender {
     /// The calling application or shard.
     pub application: String,
-    /// The name of the send, or that of the saga as `COMMAND/KEY[/PRINCIPAL]`.
+    /// The name of the job, or that of the saga as `COMMAND/KEY[/PRINCIPAL]`.
     pub name: String,
-    /// The saga; `None` for a send.
+    /// The saga; `None` for a job.
     pub saga: Option<SagaName>,
     /// True for the compensation of a step.
     pub is_compensation: bool,
@@ -72,12 +72,12 @@ pub enum Actor {
     Call {
         /// The name of the command.
         command: Option<String>,
-        /// The calling application. `None` if the stored effect of a send or a step names only its user.
+        /// The calling application. `None` if the stored effect of a job or a step names only its user.
         application: Option<String>,
     },
-    /// An attempt at a send.
+    /// An attempt at a job.
     Send {
-        /// The name of the send.
+        /// The name of the job.
         name: String,
         /// False if the attempt has failed.
         is_done: bool,
@@ -99,9 +99,9 @@ impl<'n> Trails<'n> {
         &*self.inner().context.journal
     }
 
-    /// Decodes a send's `record`, and returns its command's fields as JSON; `None` if the record cannot be decoded.
+    /// Decodes a job's `record`, and returns its command's fields as JSON; `None` if the record cannot be decoded.
     pub fn send_input(self, key: &StreamName, record: &bytes::Bytes) -> Option<serde_json::Value> {
-        let record: SendRecord = decode(key, record).ok()?;
+        let record: JobRecord = decode(key, record).ok()?;
         Some(crate::payload_json(&record.command.payload))
     }
 
@@ -117,7 +117,7 @@ impl<'n> Trails<'n> {
         let mut sends = Vec::new();
         let mut sagas = Vec::new();
         for record in &effect.records {
-            // The label of a new send is the name of its command; see `label` below.
+            // The label of a new job is the name of its command; see `label` below.
             if !record.label.is_empty()
                 && let Some(name) = record.key.as_str().strip_prefix(jobs::PREFIX)
             {
@@ -130,7 +130,7 @@ impl<'n> Trails<'n> {
 
         let sender = Receipt::of_caller(&effect).map(|(application, receipt)| JobSender {
             application: application.to_owned(),
-            saga: receipt.step.map(|_| SagaName::of_job(&receipt.name)),
+            saga: receipt.step.map(|_| SagaName::named(&receipt.name)),
             name: receipt.name,
             is_compensation: receipt.is_compensation,
         });
@@ -138,7 +138,7 @@ impl<'n> Trails<'n> {
         Ok(Some(Trail { effect, actor, sends, sagas, sender }))
     }
 
-    /// Infers which work has recorded `effect`. If it shows no sign of a send, a subscriber or an import, it is
+    /// Infers which work has recorded `effect`. If it shows no sign of a job, a subscriber or an import, it is
     /// attributed to a command.
     async fn actor(self, effect: &EffectOutline) -> Result<Actor, Fault> {
         if let Some(attempt) = send_attempt(effect) {
@@ -173,7 +173,7 @@ impl<'n> Trails<'n> {
         event: &RecordedEvent,
         command: Option<&str>,
     ) -> (Option<Offset>, Option<&'static str>) {
-        let catalog = &self.inner().jobs.scheduler.catalog;
+        let catalog = &self.inner().scheduling.scheduler.catalog;
         sagas::result_in(event, command, catalog).unwrap_or_default()
     }
 
@@ -185,18 +185,17 @@ impl<'n> Trails<'n> {
         OpenSaga::read(self.journal(), stream).await
     }
 
-    /// The state of the send `name`, which was created by the effect at `sent_at`; `None` if that send has run, or was
+    /// The state of the job `name`, which was created by the effect at `sent_at`; `None` if that job has run, or was
     /// replaced or removed.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub async fn send(self, name: &str, sent_at: Offset) -> Result<Option<Delivered>, Fault> {
-        let Some(StoredSend { offset, record, .. }) =
-            StoredSend::read(self.journal(), name).await?
+        let Some(StoredJob { offset, record, .. }) = StoredJob::read(self.journal(), name).await?
         else {
             return Ok(None);
         };
-        // Compare the offsets of creation, since a later send may have reused the name. `record.sent_at` is set only
+        // Compare the offsets of creation, since a later job may have reused the name. `record.sent_at` is set only
         // when the record is rewritten. Until then, the record's own offset is that of its creation.
         let created_at = record.sent_at.unwrap_or(offset.0);
         if created_at != sent_at.0 {
@@ -241,24 +240,24 @@ impl<'n> Trails<'n> {
     }
 }
 
-/// If an attempt at a send has recorded `effect`, returns that attempt. `None` if the effect deletes no send's pointer.
+/// If an attempt at a job has recorded `effect`, returns that attempt. `None` if the effect deletes no job's pointer.
 fn send_attempt(effect: &EffectOutline) -> Option<Actor> {
     let records = &effect.records;
     let mut deleted = records.iter().filter(|record| record.is_deleted);
-    let name = deleted.find_map(|record| send_of_pointer(&record.key))?;
+    let name = deleted.find_map(|record| job_of_pointer(&record.key))?;
 
-    // Work out whether the attempt has succeeded. A success deletes the send's record, but `label` leaves that deletion
+    // Work out whether the attempt has succeeded. A success deletes the job's record, but `label` leaves that deletion
     // out of `records`. So look for the signs of a failure instead.
     let send_key = jobs::key(name);
     let is_done = match records.iter().rfind(|record| record.key == send_key) {
-        // A failed attempt writes the record again, with the empty label. Any other label is that of a new send with
+        // A failed attempt writes the record again, with the empty label. Any other label is that of a new job with
         // the same name, which a successful attempt has created.
         Some(written) => !written.label.is_empty(),
         // The record was not rewritten. The attempt has still failed if it wrote a new pointer, since that is all that
-        // a failed attempt at a large send writes.
+        // a failed attempt at a large job writes.
         None => !records
             .iter()
-            .any(|record| !record.is_deleted && send_of_pointer(&record.key) == Some(name)),
+            .any(|record| !record.is_deleted && job_of_pointer(&record.key) == Some(name)),
     };
     Some(Actor::Send { name: name.to_owned(), is_done })
 }
@@ -276,7 +275,7 @@ fn command_or_call(effect: &EffectOutline) -> Actor {
     let application = Receipt::of_caller(effect)
         .map(|(application, _)| application)
         .or_else(|| callers.find_map(|caller| caller.strip_prefix(APPLICATION_PREFIX)));
-    let has_remote_caller = application.is_some() || key_owner == Some(job_keys::OWNER);
+    let has_remote_caller = application.is_some() || key_owner == Some(work_keys::OWNER);
 
     // A command with a cause in this journal was sent from within this application, whoever its principal is.
     if has_remote_caller && effect.metadata.causation.is_none() {
@@ -286,13 +285,13 @@ fn command_or_call(effect: &EffectOutline) -> Actor {
     }
 }
 
-/// The name of the send, if `key` is the key of a send's pointer.
-fn send_of_pointer(key: &StreamName) -> Option<&str> {
+/// The name of the job, if `key` is the key of a job's pointer.
+fn job_of_pointer(key: &StreamName) -> Option<&str> {
     let after_prefix = key.as_str().strip_prefix(pointer::PREFIX)?;
     if !after_prefix.starts_with("send/") {
         return None;
     }
-    Some(pointer::parse(key.as_str())?.job)
+    Some(pointer::parse(key.as_str())?.name)
 }
 
 /// Chooses the writes that a search returns with an effect, by giving each a label, which may be empty. A write that
@@ -300,25 +299,25 @@ fn send_of_pointer(key: &StreamName) -> Option<&str> {
 ///
 /// | write | label |
 /// |---|---|
-/// | the record of a new send | the name of the send's command |
-/// | the record of a send that is written again | empty |
-/// | the pointer of a send, the record of a saga, or the cursor of a subscriber | empty |
+/// | the record of a new job | the name of the job's command |
+/// | the record of a job that is written again | empty |
+/// | the pointer of a job, the record of a saga, or the cursor of a subscriber | empty |
 /// | the receipt of a job between two applications | the receipt |
 fn label(write: &RecordWrite) -> Option<String> {
     let key = &write.key;
     if key.as_str().starts_with(jobs::PREFIX) {
         let value = write.value.as_ref()?;
-        // The value is empty if this write was a rewrite of the send, and a compaction has dropped its value. Give it
+        // The value is empty if this write was a rewrite of the job, and a compaction has dropped its value. Give it
         // the same empty label as before the compaction, without decoding it.
         if value.is_empty() {
             return Some(String::new());
         }
-        let record: SendRecord = decode(key, value).ok()?;
+        let record: JobRecord = decode(key, value).ok()?;
         let is_new = record.sent_at.is_none();
         return Some(if is_new { record.command.name } else { String::new() });
     }
 
-    let reveals_actor = send_of_pointer(key).is_some()
+    let reveals_actor = job_of_pointer(key).is_some()
         || key.as_str().starts_with(sagas::PREFIX)
         || Subscriptions::of_cursor(key).is_some();
     reveals_actor.then(String::new).or_else(|| Receipt::label(write))

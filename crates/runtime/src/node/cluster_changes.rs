@@ -74,7 +74,7 @@ impl StatusReader {
             }
         };
         // Ready as soon as the node drains or fails.
-        let ended = unless(node.0.jobs.scheduler.draining(), node.failed());
+        let ended = unless(node.0.scheduling.scheduler.draining(), node.failed());
         unless(ended, changed).await
     }
 }

@@ -146,7 +146,7 @@ impl Node {
 
     /// Lists the open sagas, and finds one by the name of its command.
     pub fn sagas(&self) -> Sagas<'_> {
-        Sagas(&self.0.jobs.sagas)
+        Sagas(&self.0.scheduling.sagas)
     }
 
     /// The structure of each saga's function on this node, which the dashboard draws as a diagram.
@@ -154,12 +154,12 @@ impl Node {
         &self.0.program.outlines
     }
 
-    /// Shows the sends that have not run, and retries or discards them.
+    /// Shows the jobs that have not run, and retries or discards them.
     pub fn sends(&self) -> Sends<'_> {
-        Sends(&self.0.jobs.sends)
+        Sends(&self.0.scheduling.jobs)
     }
 
-    /// Pauses, resumes and runs schedules, subscribers and sends.
+    /// Pauses, resumes and runs schedules, subscribers and jobs.
     pub fn pauses(&self) -> Pauses<'_> {
         Pauses(self)
     }
@@ -210,7 +210,7 @@ impl Node {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn schedules(&self) -> Result<Vec<ScheduleStatus>, Fault> {
-        Schedules(&self.0.jobs.sends).list().await
+        Schedules(&self.0.scheduling.jobs).list().await
     }
 
     /// Removes the record of a schedule that the program no longer has.
@@ -218,7 +218,7 @@ impl Node {
     /// # Errors
     /// `not-found`, or `wrong-state` if this node has the schedule.
     pub async fn remove_schedule(&self, name: &str) -> Result<(), Fault> {
-        Schedules(&self.0.jobs.sends).remove(name).await
+        Schedules(&self.0.scheduling.jobs).remove(name).await
     }
 
     /// Resumes the background work after the journal or its database has gone back, as after a restore. Until this
@@ -235,8 +235,8 @@ impl Node {
     pub async fn resume_restored(&self) -> Result<(), Fault> {
         Box::pin(self.0.backups.admit_resume()).await?;
         // If the backup was made to move a module to another application, first drop the jobs that have not moved.
-        Box::pin(adopt(&self.0.jobs.calls)).await?;
-        self.0.jobs.scheduler.resume_restored().await
+        Box::pin(adopt(&self.0.scheduling.calls)).await?;
+        self.0.scheduling.scheduler.resume_restored().await
     }
 
     /// For `catga-testkit`: records an encoded event, for the current tenant.

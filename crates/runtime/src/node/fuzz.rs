@@ -1,4 +1,4 @@
-//! Fuzzes the stored records of all kinds of job, of pauses and of passes.
+//! Fuzzes the stored records of all kinds of work, of pauses and of passes.
 
 use bytes::Bytes;
 use catga_fuzz::Choices;
@@ -6,12 +6,12 @@ use catga_vocabulary::{Offset, Position, StreamName};
 use prost::Message;
 
 use crate::command::stored::{decode, encode};
-use crate::jobs::SendRecord;
+use crate::jobs::JobRecord;
 use crate::jobs::concurrency::LanePlace;
 use crate::jobs::kept_status::KeptStatus;
 use crate::jobs::progress::StoredProgress;
 use crate::jobs::schedules::ScheduleRecord;
-use crate::jobs::stored::SendFailures;
+use crate::jobs::stored::JobFailures;
 use crate::sagas::records::event::SagaEvent;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::{SagaRecord, SagasSeen};
@@ -33,8 +33,8 @@ fn records_and_events_of_the_scheduler_round_trip_or_are_rejected() {
     catga_fuzz::target!(500, 256, |input: &[u8]| {
         let mut history = RunHistory::default();
         for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
-            decoded::<SendRecord>(bytes);
-            decoded::<SendFailures>(bytes);
+            decoded::<JobRecord>(bytes);
+            decoded::<JobFailures>(bytes);
             decoded::<KeptStatus>(bytes);
             decoded::<StoredProgress>(bytes);
             decoded::<LanePlace>(bytes);

@@ -160,7 +160,7 @@ impl Gauges {
         self.update_processor(node);
         self.update_memory(node);
         self.update_subscribers(node);
-        node.0.jobs.sends.update_backlog_metrics();
+        node.0.scheduling.jobs.update_backlog_metrics();
         self.update_fill_levels(node);
         self.update_disk(node);
         self.update_certificate(node);

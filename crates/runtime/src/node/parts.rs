@@ -25,7 +25,7 @@ impl Node {
         let subscribers = Subscribers {
             all: &inner.subscriptions,
             commands,
-            catalog: &inner.jobs.scheduler.catalog,
+            catalog: &inner.scheduling.scheduler.catalog,
         };
         vec![
             Box::new(check(modules::add_findings)),
@@ -43,7 +43,7 @@ impl Node {
             Box::new(&inner.indexers),
             Box::new(&inner.dependencies),
             Box::new(subscribers),
-            Box::new(&*inner.jobs.sends),
+            Box::new(&*inner.scheduling.jobs),
             // Stopping the supervisor marks the shutdown as orderly. It comes after the views, so that the next start
             // still detects a crash that happens while they close.
             Box::new(&*context.supervisor),

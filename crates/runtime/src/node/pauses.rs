@@ -1,4 +1,4 @@
-//! Lets operators pause and resume a schedule, a subscriber or the sends of a command, on all nodes of the cluster.
+//! Lets operators pause and resume a schedule, a subscriber or the jobs of a command, on all nodes of the cluster.
 //! Also lets them run such work at once, and shows the pauses in the node's health.
 //!
 //! All pauses are in one record of the journal, of which each node keeps a copy in its `PauseGate`. A pause takes three
@@ -131,7 +131,7 @@ impl<'a> Pauses<'a> {
     }
 
     /// Depending on `kind`, fires the schedule `name` one extra time, lets the subscriber `name` retry at once, or
-    /// [runs](crate::Sends::run_now) a send. In the last case, `name` names a single send, and not a command.
+    /// [runs](crate::Sends::run_now) a job. In the last case, `name` names a single job, and not a command.
     ///
     /// # Errors
     /// As [`pause`](Self::pause), and `wrong-state` during a pause.
@@ -148,7 +148,7 @@ impl<'a> Pauses<'a> {
         self.ask_members(kind, name, subscriber_to_wake).await?;
         self.inner().commands.pauses.check_unpaused(kind, name)?;
         if kind == Pausable::Schedule {
-            Schedules(&self.inner().jobs.sends).request_extra(name).await?;
+            Schedules(&self.inner().scheduling.jobs).request_extra(name).await?;
         }
         Ok(())
     }
@@ -258,7 +258,7 @@ impl Change<'_> {
 fn unknown_work(kind: Pausable, name: &str, known: &BTreeSet<String>) -> Fault {
     let known: Vec<_> = known.iter().map(String::as_str).collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-    // Sends are paused by the name of their command.
+    // Jobs are paused by the name of their command.
     let kind = if kind == Pausable::Sends { "command" } else { kind.as_str() };
     let message = format!("no running node has the {kind} `{name}`; they have {known}");
     Fault::new(FaultCode::NotFound, message).of_call()
@@ -282,13 +282,13 @@ pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
 fn names_of_work(node: &NodeInner, kind: Pausable) -> Vec<&str> {
     match kind {
         Pausable::Schedule => {
-            node.jobs.sends.schedules.iter().map(|schedule| &*schedule.name).collect()
+            node.scheduling.jobs.schedules.iter().map(|schedule| &*schedule.name).collect()
         }
         Pausable::Subscriber => {
             node.subscriptions.all().iter().map(|subscription| subscription.name()).collect()
         }
         Pausable::Sends => {
-            node.jobs.scheduler.catalog.handlers().map(|(command, _)| command).collect()
+            node.scheduling.scheduler.catalog.handlers().map(|(command, _)| command).collect()
         }
     }
 }

@@ -134,7 +134,7 @@ impl NodeInner {
         }
 
         // Reject peers only late in a shutdown, once this node has stopped waiting for its work in flight. A draining
-        // leader may wait 30 s for its jobs, and it must commit for its peers meanwhile, since no other node can.
+        // leader may wait 30 s for its work items, and it must commit for its peers meanwhile, since no other node can.
         if let Err(leaving) = self.context.lifecycle.check_peer() {
             return ForwardResponse::retry(leaving);
         }

@@ -15,8 +15,8 @@ impl Node {
     /// once. A node with exports first stops serving them, and waits up to `drain_wait` for their running handlers.
     ///
     /// 1. The node rejects new calls, and waits up to [`Limits::drain_wait`](crate::Limits::drain_wait) for the work in
-    ///    flight: calls, sends, saga steps, and deliveries to subscribers with `each = "cluster"`. Those subscribers
-    ///    then record their cursors. The sends, steps and deliveries can still call the node, and in the first half of
+    ///    flight: calls, jobs, saga steps, and deliveries to subscribers with `each = "cluster"`. Those subscribers
+    ///    then record their cursors. The jobs, steps and deliveries can still call the node, and in the first half of
     ///    `drain_wait` they can also call its sagas. While the node waits, it still commits the commands of its peers.
     ///    Singletons are dropped at once. The holders of all other leases lose them at the end of this step, and the
     ///    node releases those leases.
@@ -53,10 +53,10 @@ impl Node {
         shutdown.restart_wait();
         let shutdown = &shutdown;
 
-        // Finish the sends, steps and deliveries before the commands, since they may still send commands themselves.
+        // Finish the jobs, steps and deliveries before the commands, since they may still send commands themselves.
         let idle = async {
             let deliveries = self.stop_parts(Phase::FinishDeliveries, shutdown);
-            self.0.jobs.scheduler.stop(deliveries).await;
+            self.0.scheduling.scheduler.stop(deliveries).await;
             self.stop_parts(Phase::FinishCommands, shutdown).await;
         };
         if timeout(&*node.host, node.limits.drain_wait, idle).await.is_err() {

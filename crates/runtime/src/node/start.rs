@@ -8,7 +8,7 @@
 //! | [`restore`] | checks that this program may use the journal, and completes a restore | the journal is closed |
 //! | [`losses`] | holds the journal if its server or the database of an inbox has gone back | the journal is closed |
 //! | [`resume`] | loads the stored views and cursors | the journal is closed |
-//! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the jobs | the node shuts down |
+//! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the work items | the node shuts down |
 //!
 //! [`assemble`] makes the `Node` at the beginning of the launch. [`standing_down`] keeps a node from leading while it
 //! waits for its views, and [`balancing`] has the checks of balanced nodes. [`trial`] runs the stages before the launch
@@ -40,7 +40,7 @@ pub(super) struct Starting {
     pub(super) name: NodeName,
     pub(super) host: Arc<dyn Host>,
     pub(super) limits: Limits,
-    /// True if an operator has set CATGA_HOLD_JOBS, so that no job may begin an attempt in this process.
+    /// True if an operator has set CATGA_HOLD_JOBS, so that no work item may begin an attempt in this process.
     pub(super) is_held: bool,
     /// True if the program has settings, an inbox or an export, so that a journal in memory may be a mistake.
     pub(super) is_service: bool,
@@ -75,7 +75,7 @@ impl Starting {
         })
     }
 
-    /// The stages before the launch. No handler, subscriber or job runs in them.
+    /// The stages before the launch. No handler, subscriber or work item runs in them.
     async fn prepare(&mut self) -> Result<Resumed, StartError> {
         if let Some(server) = &self.parts.server {
             server.require(self.durability.required());

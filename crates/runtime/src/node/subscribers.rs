@@ -75,7 +75,7 @@ impl Node {
     /// # Cancel safety
     /// After dropping the future, the subscriber may or may not be removed.
     pub async fn remove_subscriber(&self, name: &str) -> Result<(), Fault> {
-        if let Some(application) = origin::awaiting_hand_over(&self.0.jobs.calls).await? {
+        if let Some(application) = origin::awaiting_hand_over(&self.0.scheduling.calls).await? {
             let message = format!(
                 "`{name}` may belong to the module that moves to `{application}`, whose work would be lost; run \
                  `imports hand-over` first"

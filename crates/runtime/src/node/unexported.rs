@@ -1,4 +1,4 @@
-//! Counts what a journal has besides its events, and what an export therefore leaves behind: open sagas, sends,
+//! Counts what a journal has besides its events, and what an export therefore leaves behind: open sagas, jobs,
 //! cursors, idempotency keys and more.
 //!
 //! The count answers one request, so each scan has a limit. A count that reaches its limit is marked as partial.
@@ -73,7 +73,7 @@ pub(crate) async fn count(node: &Node, end: Option<Position>) -> Result<Vec<Left
     let journal = node.0.context.current_journal().await?;
     let mut tally = Tally::default();
 
-    // A delivery may make a send, a send may begin a saga, and a saga records events. They are counted in that order.
+    // A delivery may make a job, a job may begin a saga, and a saga records events. They are counted in that order.
     // So a transfer that ends during this count is found either as an open saga, or by its later events.
     count_subscribers(node, journal, &mut tally).await?;
     for records in &record_kinds() {

@@ -6,11 +6,11 @@
 //! | the caller is | after a failed attempt | if the breaker or a limit refuses |
 //! |---|---|---|
 //! | a query, or a command without a `Tx` | the guard retries, if it has `.retry` | the call fails |
-//! | a job | the node retries the job | the call fails, and the job is postponed |
+//! | a work item | the node retries the item | the call fails, and the item is postponed |
 //! | a handler with a `Tx` | never makes an attempt | |
 //!
-//! A *job* is a delivery to a subscriber, a sent command or a saga step. A postponed job runs again when a call is
-//! possible, and its failure does not use up one of its attempts. A send or a step that the breaker or the rate limit
+//! An *item* is a delivery to a subscriber, a sent command or a saga step. A postponed item runs again when a call is
+//! possible, and its failure does not use up one of its attempts. A job or a step that the breaker or the rate limit
 //! has refused records nothing: it is [parked](crate::scheduler::waiting_room).
 
 use std::fmt;
@@ -41,7 +41,7 @@ impl<E: fmt::Display> Outside<E> {
     /// deadline, all attempts end within it.
     ///
     /// If this returns [`NotCalled`](OutsideError::NotCalled), or an error that leaves the circuit breaker open, the
-    /// calling delivery, send or saga step may fail in turn. It is then postponed: the node runs it again when a call
+    /// calling delivery, job or saga step may fail in turn. It is then postponed: the node runs it again when a call
     /// is possible, and the failed run does not count against its attempts. The exception is a step with its own retry
     /// policy: there, a run that fails at an open breaker does count.
     ///
@@ -81,8 +81,8 @@ impl<E: fmt::Display> Outside<E> {
             attempts += 1;
 
             let Some(delay) = self.retry_delay(&error, attempts) else { return Err(error) };
-            // Do not retry within a job, since the node retries the whole job. For other callers, retry only if the
-            // delay ends before the deadline.
+            // Do not retry within a work item, since the node retries the whole item. For other callers, retry only if
+            // the delay ends before the deadline.
             let may_retry = site == CallSite::Other && delay < self.time_left(deadline);
             if !may_retry {
                 return Err(error);
@@ -128,16 +128,16 @@ impl<E: fmt::Display> Outside<E> {
         let (claimant, wait_max) = if !is_attempt {
             (Claimant::Request, Duration::ZERO)
         } else if CallSite::has_called() {
-            // This job has made a call already, so wait for a token as long as the deadline allows. A postponed job
-            // runs again from its beginning: it would spend the next token on its first call again, and never get past
-            // this call.
+            // This work item has made a call already, so wait for a token as long as the deadline allows. A postponed
+            // item runs again from its beginning: it would spend the next token on its first call again, and never get
+            // past this call.
             dependency.wait_for_token(self.time_left(deadline)).await;
             (Claimant::Postponed, Duration::MAX)
         } else if turn.is_some() {
             // Another caller may have taken a token since the turn was granted.
-            (Claimant::JobWithTurn, 2 * TOKEN_WAIT_MAX)
+            (Claimant::ItemWithTurn, 2 * TOKEN_WAIT_MAX)
         } else if refusals::may_park() {
-            (Claimant::NewJob, TOKEN_WAIT_MAX)
+            (Claimant::NewWork, TOKEN_WAIT_MAX)
         } else {
             (Claimant::Postponed, TOKEN_WAIT_MAX)
         };
@@ -197,8 +197,8 @@ impl<E: fmt::Display> Outside<E> {
             Ok(_) => breaker.record_answer(),
             Err(error) => {
                 breaker.record_failure(&ErrorChain::of_display(error).text);
-                // If the breaker is open now, postpone the job, so that this failure does not count against its
-                // attempts. During a long outage, a job may be the *probe* (the one call that tests the system) many
+                // If the breaker is open now, postpone the work item, so that this failure does not count against its
+                // attempts. During a long outage, an item may be the *probe* (the one call that tests the system) many
                 // times, and would otherwise run out of attempts.
                 if let Some(wait) = self.breaker_wait() {
                     self.postpone_at_breaker(wait);
@@ -208,7 +208,7 @@ impl<E: fmt::Display> Outside<E> {
         result
     }
 
-    /// Postpones the current job until the open breaker admits a call, which it does after `wait`.
+    /// Postpones the current work item until the open breaker admits a call, which it does after `wait`.
     fn postpone_at_breaker(&self, wait: Duration) {
         postpone_at(&self.dependency.breaker_gate, self.dependency.with_probe_spread(wait));
     }
@@ -252,7 +252,7 @@ impl<E: fmt::Display> Outside<E> {
     }
 }
 
-/// Postpones the current job by `wait`, or parks it at `gate`. Has no effect on a caller that is not a job.
+/// Postpones the current work item by `wait`, or parks it at `gate`. Has no effect on a caller that is not an item.
 fn postpone_at(gate: &Arc<Gate>, wait: Duration) {
     if CallSite::current() == CallSite::Attempt {
         CallSite::postpone(wait);

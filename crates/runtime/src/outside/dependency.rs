@@ -34,7 +34,7 @@ const BUSY_WAIT: Duration = Duration::from_secs(1);
 /// The longest random delay that is added to the wait at an open breaker.
 const PROBE_SPREAD: Duration = Duration::from_secs(1);
 
-/// How long the job with the probe's turn may work before its call, until the next job gets a turn too.
+/// How long the work item with the probe's turn may work before its call, until the next item gets a turn too.
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The concurrency limit of one system.
@@ -60,7 +60,7 @@ pub(super) struct Dependency {
     /// The concurrency limit bounds this queue, since each waiting attempt holds a permit of `running`.
     token_queue: Semaphore,
     state: Mutex<State>,
-    /// Where the jobs that the breaker has refused are parked, and what lets them go on.
+    /// Where the work items that the breaker has refused are parked, and what lets them go on.
     pub(super) breaker_gate: Arc<Gate>,
     pub(super) breaker_turns: Arc<Turnstile>,
     /// The same for the rate limit.
@@ -186,7 +186,7 @@ impl Dependency {
         Err(self.unavailable(&why, BUSY_WAIT).with_reason(FaultReason::Queued))
     }
 
-    /// The time until the next job that is parked at the breaker may go on to its call.
+    /// The time until the next work item that is parked at the breaker may go on to its call.
     fn time_until_breaker_turn(&self, granted: Granted) -> Duration {
         if let Some(wait) = self.breaker_wait() {
             return self.with_probe_spread(wait);

@@ -32,7 +32,7 @@ pub enum OutsideError<E> {
     /// The last attempt returned this error. `?` makes it the fault `internal`, which has only what the error prints.
     /// So let the error print its cause: `#[error("cannot reach the bank: {0}")]`.
     ///
-    /// If the error is a fault or wraps one, that fault decides how a delivery, a send or a step is retried. Where `?`
+    /// If the error is a fault or wraps one, that fault decides how a delivery, a job or a step is retried. Where `?`
     /// converts the error into a `Fault`, it finds only a fault that the error prints, as anyhow does. For a fault that
     /// is only a `source()`, use `.map_err(Fault::from_error)?`.
     Failed(E),

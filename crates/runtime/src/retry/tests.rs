@@ -11,12 +11,12 @@ const DEFAULT: Option<Retry> = None;
 const TWICE: Option<Retry> = Some(Retry::fixed(2, Duration::from_secs(2)));
 const DEAD: Next = Next::DeadLetter;
 
-type Error = (JobErrorKind, RetryHints);
+type Error = (FailureKind, RetryHints);
 
 /// The second at which an attempt fails, its error, and what must follow.
 type Attempt = (u64, Error, Next);
 
-fn error(kind: JobErrorKind, code: FaultCode, reason: Option<Reason>) -> Error {
+fn error(kind: FailureKind, code: FaultCode, reason: Option<Reason>) -> Error {
     let mut hints = RetryHints::default();
     hints.code = Some(code);
     hints.reason = reason;
@@ -49,11 +49,11 @@ fn check(name: &str, policy: Policy, attempts: &[Attempt]) {
 #[test]
 #[rustfmt::skip]
 fn each_kind_of_work_follows_the_table() {
-    let transient = JobErrorKind::Transient;
-    let postponed = JobErrorKind::Postponed(Duration::from_secs(30));
+    let transient = FailureKind::Transient;
+    let postponed = FailureKind::Postponed(Duration::from_secs(30));
     let failed = error(transient, FaultCode::Internal, None);
     let later = (transient, failed.1.with_wait(Duration::from_secs(9)));
-    let invalid = error(JobErrorKind::Permanent, FaultCode::StreamEnded, None);
+    let invalid = error(FailureKind::Permanent, FaultCode::StreamEnded, None);
     let outage = error(transient, FaultCode::NotLeader, None);
     let full = error(transient, FaultCode::Overloaded, Some(Reason::Queued));
     let busy = error(transient, FaultCode::Overloaded, None);

@@ -71,7 +71,7 @@
 //!   |                            |                                 |
 //!   |-- try_joined ------------->| runs the handler                |
 //!   |                            | enters `propose`                |
-//!   |                            |-- JoinedJob::writes(answer) --->| record_result: adds `Completed`
+//!   |                            |-- JoinedWork::writes(answer) --->| record_result: adds `Completed`
 //!   |                            |                                 | advance: adds the next `Planned`
 //!   |                            |<-- the saga's pending writes ---|
 //!   |                            | commits both as one effect      |

@@ -22,19 +22,19 @@ use crate::command::Commands;
 use crate::scheduler::restore::Move;
 use crate::scheduler::time::Now;
 
-/// The command of the saga with the name `job`.
-pub(crate) fn command_of(job: &str) -> String {
-    SagaId::of_job(job).parts().command
+/// The command of the saga with the name `name`.
+pub(crate) fn command_of(name: &str) -> String {
+    SagaId::named(name).parts().command
 }
 
-/// The name of the parent of the saga `job`; `None` if that saga has no parent or is not open.
-pub(crate) async fn parent_of(commands: &Commands, job: &str) -> Result<Option<String>, Fault> {
-    Ok(load_if_open(commands, job).await?.and_then(|saga| saga.history.began.parent))
+/// The name of the parent of the saga `name`; `None` if that saga has no parent or is not open.
+pub(crate) async fn parent_of(commands: &Commands, name: &str) -> Result<Option<String>, Fault> {
+    Ok(load_if_open(commands, name).await?.and_then(|saga| saga.history.began.parent))
 }
 
-/// Commits `change` to the saga `job`, unless the saga has ended. After a conflict, the caller must call this again.
-pub(crate) async fn apply(commands: &Commands, job: &str, change: Move<'_>) -> Result<(), Fault> {
-    let Some(mut saga) = load_if_open(commands, job).await? else { return Ok(()) };
+/// Commits `change` to the saga `name`, unless the saga has ended. After a conflict, the caller must call this again.
+pub(crate) async fn apply(commands: &Commands, name: &str, change: Move<'_>) -> Result<(), Fault> {
+    let Some(mut saga) = load_if_open(commands, name).await? else { return Ok(()) };
     match change {
         Move::Mark(incarnation, application) => {
             mark(&mut saga, incarnation, application, Now::of(commands));
@@ -53,8 +53,8 @@ fn mark(saga: &mut Instance, incarnation: u64, application: &str, now: Now) {
     // the move. Record that the call has not run, so that the compensation can start afresh.
     for step in 0..saga.history.steps.len() as u32 {
         let remote = saga.history.step(step).remote.as_ref();
-        let compensation_job = remote.and_then(|remote| remote.compensation.as_ref());
-        if compensation_job.is_some_and(|job| job.application == application) {
+        let compensation_work = remote.and_then(|remote| remote.compensation.as_ref());
+        if compensation_work.is_some_and(|work| work.application == application) {
             let has_run = false;
             let is_compensation = true;
             let settlement = Settlement::new(has_run, is_compensation);
@@ -84,7 +84,7 @@ fn end(saga: &mut Instance, commands: &Commands, there: &str) {
     saga.end(commands, now);
 }
 
-async fn load_if_open(commands: &Commands, job: &str) -> Result<Option<Instance>, Fault> {
-    let saga = Instance::load(&*commands.node.journal, &SagaId::of_job(job)).await?;
+async fn load_if_open(commands: &Commands, name: &str) -> Result<Option<Instance>, Fault> {
+    let saga = Instance::load(&*commands.node.journal, &SagaId::named(name)).await?;
     Ok(saga.filter(|saga| !saga.has_ended()))
 }

@@ -22,7 +22,7 @@ pub(crate) struct RestingSagas(Mutex<Table>);
 #[derive(Default)]
 struct Table {
     /// The sagas, by their names `COMMAND/KEY[/PRINCIPAL]`.
-    by_job: BTreeMap<String, RestingSaga>,
+    by_name: BTreeMap<String, RestingSaga>,
     /// The names of the sagas, in the order in which they were added.
     by_arrival: BTreeMap<u64, String>,
     /// The estimated memory of all sagas in the table.
@@ -44,10 +44,10 @@ impl RestingSagas {
         let mut table = self.0.lock();
 
         let arrival = table.by_arrival.keys().next_back().map_or(0, |last| last + 1);
-        let job = machine.run.saga.id.job().to_owned();
+        let name = machine.run.saga.id.name().to_owned();
         table.bytes += estimated_bytes(&machine);
-        table.by_arrival.insert(arrival, job.clone());
-        table.by_job.insert(job, RestingSaga { arrival, machine });
+        table.by_arrival.insert(arrival, name.clone());
+        table.by_name.insert(name, RestingSaga { arrival, machine });
 
         while table.bytes > BYTES_MAX
             && let Some((_, oldest)) = table.by_arrival.pop_first()
@@ -57,8 +57,8 @@ impl RestingSagas {
     }
 
     /// Removes and returns a saga. The caller must check that the saga's record has not changed while it was resting.
-    pub(super) fn take(&self, job: &str) -> Option<Box<Machine>> {
-        self.0.lock().remove(job)
+    pub(super) fn take(&self, name: &str) -> Option<Box<Machine>> {
+        self.0.lock().remove(name)
     }
 
     /// Drops all sagas, so that they are loaded again.
@@ -70,8 +70,8 @@ impl RestingSagas {
 }
 
 impl Table {
-    fn remove(&mut self, job: &str) -> Option<Box<Machine>> {
-        let RestingSaga { arrival, machine } = self.by_job.remove(job)?;
+    fn remove(&mut self, name: &str) -> Option<Box<Machine>> {
+        let RestingSaga { arrival, machine } = self.by_name.remove(name)?;
         self.by_arrival.remove(&arrival);
         self.bytes -= estimated_bytes(&machine);
         Some(machine)

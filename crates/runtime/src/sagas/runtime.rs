@@ -6,8 +6,8 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::hook::SagaHook;
+use super::job_port::JobPort;
 use super::operators::words::add_words_of_effect;
-use super::send_port::SendPort;
 use super::start::local_start::LocalStarts;
 use crate::base::metrics::{Family, FixedFamily, Metrics};
 use crate::calls::Calls;
@@ -15,14 +15,15 @@ use crate::scheduler::Scheduler;
 
 /// The state of sagas that lasts as long as the node runs.
 ///
-/// State that is valid only while this node is the one that runs the sagas is in [`SagaJob`](super::SagaJob).
+/// State that is valid only while this node is the one that runs the sagas is in
+/// [`ScheduledSagas`](super::ScheduledSagas).
 pub(crate) struct SagaRuntime {
     pub(crate) scheduler: Arc<Scheduler>,
     /// Calls other applications, for the steps that run there.
     pub(crate) calls: Arc<Calls>,
     /// Injects faults. Set only in the test of a saga.
     pub(crate) hook: Option<Arc<dyn SagaHook>>,
-    pub(super) sends: Arc<dyn SendPort>,
+    pub(super) jobs: Arc<dyn JobPort>,
     pub(super) metrics: SagaMetrics,
     /// New sagas that callers on this node have left in memory for their workers, which then need not load them.
     pub(super) local_starts: LocalStarts,
@@ -44,7 +45,7 @@ pub(super) struct SagaMetrics {
 impl SagaRuntime {
     pub(crate) fn new(
         calls: Arc<Calls>,
-        sends: Arc<dyn SendPort>,
+        jobs: Arc<dyn JobPort>,
         hook: Option<Arc<dyn SagaHook>>,
         metrics: &Metrics,
     ) -> Arc<Self> {
@@ -55,7 +56,7 @@ impl SagaRuntime {
             scheduler: calls.scheduler.clone(),
             calls,
             hook,
-            sends,
+            jobs,
             metrics: SagaMetrics {
                 open: metrics.add("sagas", "Open sagas, as reported by the leader", None),
                 steps: metrics.add("saga_steps", "Attempts at steps and compensations", None),

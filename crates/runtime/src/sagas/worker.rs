@@ -87,17 +87,17 @@ pub(super) async fn run(
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
     let scheduler = &*sagas.scheduler;
-    let id = SagaId::of_job(&mailbox.job);
+    let id = SagaId::named(&mailbox.name);
     let journal = scheduler.journal();
     let mut recovery = Recovery { may_run_ahead: true, interrupted: None };
 
     // Find the schedule that has begun the saga, if any. Do that now: once the saga has ended, the schedule may move on
     // to its next occurrence, and no longer name this saga.
     let mut report_to_schedule = None;
-    if let Some((command, key)) = mailbox.job.split_once('/')
-        && sagas.sends.has_schedule(command)
+    if let Some((command, key)) = mailbox.name.split_once('/')
+        && sagas.jobs.has_schedule(command)
     {
-        report_to_schedule = sagas.sends.find_schedule(command, key).await?;
+        report_to_schedule = sagas.jobs.find_schedule(command, key).await?;
     }
 
     // Each pass loads the saga anew.
@@ -108,12 +108,12 @@ pub(super) async fn run(
         };
 
         // Do not run a saga that the scheduler holds back. It does that after a restore, until an operator resumes the
-        // jobs, and while the saga is moving to another application.
+        // work items, and while the saga is moving to another application.
         if !machine.run.saga.has_ended()
             && scheduler.holds(machine.run.saga.record.incarnation).await?
         {
-            // Empty the mailbox, and then check again. If the jobs were resumed in between, the pointers must be put
-            // back, or the saga would not run.
+            // Empty the mailbox, and then check again. If the work items were resumed in between, the pointers must be
+            // put back, or the saga would not run.
             let pointers = mailbox.take();
             if matches!(scheduler.holds(machine.run.saga.record.incarnation).await, Ok(true)) {
                 return Ok(());
@@ -136,7 +136,7 @@ pub(super) async fn run(
                 let machine = worker.machine.into_inner();
                 let history = &machine.run.saga.history;
 
-                // No caller gets the answer of a saga that a schedule or a send has begun, so it is reported here.
+                // No caller gets the answer of a saga that a schedule or a job has begun, so it is reported here.
                 if let Some(report) = report_to_schedule
                     && let Some(answer) = history.answer()
                 {
@@ -171,7 +171,7 @@ async fn load(
     mailbox: &Mailbox,
 ) -> Result<Box<Machine>, Fault> {
     let journal = sagas.scheduler.journal();
-    if let Some(machine) = resting.take(id.job())
+    if let Some(machine) = resting.take(id.name())
         && machine.run.saga.is_current(journal).await?
     {
         return Ok(machine);
@@ -222,7 +222,7 @@ impl<'a> Worker<'a> {
 }
 
 impl Recovery {
-    /// Prepares to load the saga again at once. Returns a fault if the scheduler must retry the job instead.
+    /// Prepares to load the saga again at once. Returns a fault if the scheduler must retry the work item instead.
     fn prepare_reload(&mut self, reason: StopReason, id: &SagaId) -> Result<(), Fault> {
         match reason {
             StopReason::RanAhead => self.may_run_ahead = false,

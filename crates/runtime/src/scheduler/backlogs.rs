@@ -1,9 +1,9 @@
-//! Remembers the due jobs that a [scanner](super::scanner) has passed without starting them, because their command had
-//! no free [slot](super::slots) or its queue in the [limiter](super::limiter) was full. These jobs are the command's
-//! *backlog*.
+//! Remembers the due work items that a [scanner](super::scanner) has passed without starting them, because their
+//! command had no free [slot](super::slots) or its queue in the [limiter](super::limiter) was full. These items are the
+//! command's *backlog*.
 //!
-//! Such jobs wait in the journal. Each has a *pointer* there: a record whose key says when the job is due. Only the
-//! first and the last of these keys are in memory, so a backlog of a million jobs takes no more memory than a backlog
+//! Such items wait in the journal. Each has a *pointer* there: a record whose key says when the item is due. Only the
+//! first and the last of these keys are in memory, so a backlog of a million items takes no more memory than a backlog
 //! of two.
 
 use std::collections::BTreeMap;
@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// Names a backlog. The urgent jobs of a command have a backlog of their own. The two backlogs take turns at the slots
-/// that become free, so an urgent job overtakes the others, and a flood of urgent jobs does not starve them.
+/// Names a backlog. The urgent work items of a command have a backlog of their own. The two backlogs take turns at the
+/// slots that become free, so an urgent item overtakes the others, and a flood of urgent items does not starve them.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BacklogKey {
     pub(super) command: String,
@@ -50,7 +50,7 @@ impl Backlogs {
     pub(crate) fn add(&self, key: &BacklogKey, pointer: &str) {
         let mut ranges = self.ranges.lock();
         let range = ranges.entry(key.clone()).or_insert_with(|| {
-            // The send fails only if the scanner has ended.
+            // The job fails only if the scanner has ended.
             let _ = self.begun.send(key.clone());
             None
         });

@@ -23,7 +23,7 @@ use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StreamName};
 use prost::Message;
 
 pub(crate) use self::uncounted::report_if_uncounted;
-use super::job::Queue;
+use super::scheduled_work::Queue;
 use super::time::{Clock, Now, Time};
 use crate::base::context::NodeContext;
 use crate::command::Commands;
@@ -36,8 +36,8 @@ const READING: &str = "catga.agenda/clocks";
 /// The key of the [`Downtimes`].
 pub(super) const DOWNTIMES: &str = "catga.agenda/downtimes";
 
-/// The most downtimes that are kept. Whenever a node begins to run the jobs, it scans the timers once more for each
-/// kept downtime.
+/// The most downtimes that are kept. Whenever a node begins to run the work items, it scans the timers once more for
+/// each kept downtime.
 const DOWNTIMES_MAX: usize = 8;
 
 /// The shortest downtime that is recorded. A shorter difference may be the skew between the clocks of two machines.
@@ -47,7 +47,7 @@ const DOWNTIME_MIN_MS: u64 = 1000;
 /// which is rounded to a millisecond.
 const ROUNDING_MS: u64 = 4;
 
-/// How long a new leader waits for the members to confirm its wall clock. It starts no job during this wait.
+/// How long a new leader waits for the members to confirm its wall clock. It starts no work item during this wait.
 const CONFIRMATION_WAIT: Duration = Duration::from_secs(5);
 
 /// The journal time and the wall clock at one moment.
@@ -79,7 +79,7 @@ struct Downtime {
 }
 
 /// The timers that were set between two consecutive downtimes. They are all brought forward by the same amount, so
-/// their *pointers* (the records that say when a job is due) keep their order.
+/// their *pointers* (the records that say when a work item is due) keep their order.
 #[derive(Clone, Debug)]
 pub(crate) struct Cohort {
     /// The range in which the [`set_after`](Time::set_after) of these timers lies.
@@ -96,7 +96,7 @@ pub(crate) struct LastReading {
     reading: Reading,
     /// The journal's leadership term when the node started. If it is still the same, no other leader was elected since.
     term: u64,
-    /// True if a timer was pending when the node started: some job had a pointer on `Clock::Journal`.
+    /// True if a timer was pending when the node started: some work item had a pointer on `Clock::Journal`.
     had_timers: bool,
 }
 
@@ -231,7 +231,7 @@ impl LastReading {
     }
 }
 
-/// The clocks whose pointers must be checked to find out whether a job of `queue` may have a pending timer.
+/// The clocks whose pointers must be checked to find out whether a work item of `queue` may have a pending timer.
 /// `Clock::Journal` is not always enough: while a saga's steps run, its only pointer is on `Clock::Ready`, even if the
 /// saga has a timer too.
 fn clocks_with_timers(queue: &Queue) -> &'static [Clock] {

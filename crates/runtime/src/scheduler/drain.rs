@@ -1,18 +1,18 @@
 //! Stops the scheduler at shutdown without cutting an attempt short. This is called a *drain*.
 //!
-//! An *attempt* is one try at a subscriber's delivery, a send or a saga's step. A draining node begins no new attempt,
-//! with one exception. A running attempt may have called a job, such as a saga, and be waiting for the answer. Without
-//! that answer, the attempt would have to be repeated. So the [kinds of job that can be
-//! awaited](super::job::Queue::is_awaited) keep running while such a call waits.
+//! An *attempt* is one try at a subscriber's delivery, a job or a saga's step. A draining node begins no new attempt,
+//! with one exception. A running attempt may have called a work item, such as a saga, and be waiting for the answer.
+//! Without that answer, the attempt would have to be repeated. So the [kinds of work that can be
+//! awaited](super::scheduled_work::Queue::is_awaited) keep running while such a call waits.
 //!
 //! A drain is a sequence of signals:
 //!
 //! | signal | is given | effect |
 //! |---|---|---|
-//! | `callers_released` | when the drain begins, or on request | callers other than attempts stop waiting for jobs |
-//! | `begun` | when the drain begins | jobs begin no new attempts, with the exception above |
+//! | `callers_released` | when the drain begins, or on request | callers other than attempts stop waiting for items |
+//! | `begun` | when the drain begins | items begin no new attempts, with the exception above |
 //! | `delivered` | when the deliveries have ended, or at half time | the scheduler waits for its last workers |
-//! | `attempts_released` | at half time, or after `stopped` | attempts stop waiting for jobs too |
+//! | `attempts_released` | at half time, or after `stopped` | attempts stop waiting for items too |
 //! | `stopped` | when the task of the scheduler has ended | [`Scheduler::stop`] returns |
 //!
 //! Half time is when half of `limits.drain_wait` has passed.
@@ -27,22 +27,22 @@ use tokio::sync::Notify;
 
 use super::{SIGNALLED, Scheduler};
 
-/// The state of a drain: the signals of the table above, and a count of the attempts that wait for a job.
+/// The state of a drain: the signals of the table above, and a count of the attempts that wait for a work item.
 #[derive(Default)]
 pub(super) struct Drain {
     callers_released: Watermark,
     attempts_released: Watermark,
     begun: Watermark,
-    /// Signalled when no delivery needs a job any more.
+    /// Signalled when no delivery needs a work item any more.
     pub(super) delivered: Watermark,
     pub(super) stopped: Watermark,
-    /// The number of calls in which an attempt waits for the answer of a job.
+    /// The number of calls in which an attempt waits for the answer of a work item.
     calls: AtomicUsize,
     /// Notified when `calls` leaves zero, and when it returns to zero.
     pub(super) calls_changed: Notify,
 }
 
-/// While this guard lives, an attempt waits for the answer of a job, and so awaited jobs go on during a drain.
+/// While this guard lives, an attempt waits for the answer of a work item, and so awaited items go on during a drain.
 pub(crate) struct AwaitedCall<'a>(&'a Drain);
 
 impl Drain {
@@ -54,7 +54,7 @@ impl Drain {
 impl Scheduler {
     /// Drains the scheduler. Returns once `deliveries` has ended, and the results of all running attempts are recorded.
     ///
-    /// `deliveries` is the future that stops the subscribers, whose deliveries may wait for jobs.
+    /// `deliveries` is the future that stops the subscribers, whose deliveries may wait for work items.
     pub(crate) async fn stop(&self, deliveries: impl Future<Output = ()>) {
         let drain = &self.drain;
         let node = &self.node;
@@ -66,8 +66,8 @@ impl Scheduler {
             drain.delivered.advance(SIGNALLED);
             drain.stopped.reach(SIGNALLED).await;
         });
-        // Let attempts wait for jobs for only half of `drain_wait`. That leaves the other half for the saga steps that
-        // are running by then to finish.
+        // Let attempts wait for work items for only half of `drain_wait`. That leaves the other half for the saga steps
+        // that are running by then to finish.
         let has_ended = timeout(&*node.host, node.limits.drain_wait / 2, &mut ended).await.is_ok();
         drain.attempts_released.advance(SIGNALLED);
         drain.delivered.advance(SIGNALLED);
@@ -76,7 +76,7 @@ impl Scheduler {
         }
     }
 
-    /// Admits a caller that is about to start a job and wait for its answer.
+    /// Admits a caller that is about to start a work item and wait for its answer.
     ///
     /// If the caller is an attempt, it is admitted even during a drain, until `attempts_released` is signalled. It gets
     /// a guard, which it must keep while it waits. Any other caller gets no guard.
@@ -94,12 +94,12 @@ impl Scheduler {
         Ok(Some(AwaitedCall(drain)))
     }
 
-    /// Makes all callers other than attempts stop waiting for the answers of jobs.
+    /// Makes all callers other than attempts stop waiting for the answers of work items.
     pub(crate) fn release_callers(&self) {
         self.drain.callers_released.advance(SIGNALLED);
     }
 
-    /// Ready once the calling code must stop waiting for the answers of jobs. An attempt may wait until
+    /// Ready once the calling code must stop waiting for the answers of work items. An attempt may wait until
     /// `attempts_released`, and any other caller only until `callers_released`.
     pub(crate) async fn callers_released(&self) {
         self.drain.callers_released.reach(SIGNALLED).await;
@@ -108,12 +108,13 @@ impl Scheduler {
         }
     }
 
-    /// True if even the awaited kinds of job must begin nothing more: the node drains, and no attempt waits for a job.
+    /// True if even the awaited kinds of work must begin nothing more: the node drains, and no attempt waits for a work
+    /// item.
     pub(crate) fn is_draining(&self) -> bool {
         self.drain.has_begun() && self.drain.calls.load(Ordering::SeqCst) == 0
     }
 
-    /// Ready once the drain has begun, even if attempts still wait for jobs.
+    /// Ready once the drain has begun, even if attempts still wait for work items.
     pub(crate) async fn draining(&self) {
         self.drain.begun.reach(SIGNALLED).await;
     }

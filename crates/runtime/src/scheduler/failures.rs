@@ -1,7 +1,7 @@
-//! Records the failed attempts of a job, such as a send or the step of a saga.
+//! Records the failed attempts of a work item, such as a job or the step of a saga.
 //!
 //! From these failures, [`decide`] derives the next attempt. They also say whether the leader's health warns about the
-//! job.
+//! item.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use catga_vocabulary::Due;
 use prost::Message;
 
 use super::time::{Now, Time};
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::error_texts::shortened;
-use crate::base::job_error::JobError;
 use crate::base::retry_hints::record::RetryHintsRecord;
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::base::stored_texts;
@@ -18,10 +18,10 @@ use crate::base::supervisor::{BACKOFF, Setback};
 use crate::command::Commands;
 use crate::retry::{Next, Policy, Tally, decide};
 
-/// The number of failed attempts at which the leader's health warns about a send or a step.
+/// The number of failed attempts at which the leader's health warns about a job or a step.
 const WARN_ATTEMPTS: u32 = 10;
 
-/// The failed attempts at a send or a step. They are stored in the journal, so that waiting for a retry takes no
+/// The failed attempts at a job or a step. They are stored in the journal, so that waiting for a retry takes no
 /// memory.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Failures {
@@ -46,7 +46,12 @@ pub(crate) struct Failures {
 
 impl Failures {
     /// Adds an attempt that has failed with `error`, and sets the time of the next one by `policy`.
-    pub(crate) fn add(&mut self, policy: &Policy, error: &JobError, commands: &Commands) -> Next {
+    pub(crate) fn add(
+        &mut self,
+        policy: &Policy,
+        error: &AttemptFailure,
+        commands: &Commands,
+    ) -> Next {
         let now = Now::of(commands);
         let journal_time = Duration::from_millis(now.journal_ms);
         let random = commands.node.host.random();
@@ -90,7 +95,7 @@ impl Failures {
     }
 
     /// Schedules the next attempt without counting a failure.
-    pub(crate) fn postpone(&mut self, error: &JobError, wait: Duration, commands: &Commands) {
+    pub(crate) fn postpone(&mut self, error: &AttemptFailure, wait: Duration, commands: &Commands) {
         self.next_attempt = Now::of(commands).after(wait.max(error.hints().wait()));
         // Store the error without the wait that it asks for, since `are_many` would warn about a long wait. A
         // postponement is no failure, and the dependency that asks for the wait has a finding of its own.
@@ -107,8 +112,8 @@ impl Failures {
     /// Describes the last attempt for the supervisor, which reports long streaks of attempts without a success.
     ///
     /// The result tells the supervisor to stay silent if another finding covers the problem. An outage of the node has
-    /// such a finding. So do [many](Self::are_many) failures, which the leader reports when it counts the jobs. But the
-    /// leader sees them only if they are stored in the journal, that is, if `are_recorded` is true.
+    /// such a finding. So do [many](Self::are_many) failures, which the leader reports when it counts the work items.
+    /// But the leader sees them only if they are stored in the journal, that is, if `are_recorded` is true.
     pub(crate) fn setback(&self, postponed_for: Duration, are_recorded: bool) -> Setback<'_> {
         let error = &self.last_error;
         let is_reported = (are_recorded && self.are_many()) || self.hints().is_node_outage();

@@ -4,8 +4,8 @@ use catga_fuzz::Choices;
 use prost::Message;
 
 use super::failures::Failures;
-use super::job::Queue;
 use super::pointer::{nonce_of, parse};
+use super::scheduled_work::Queue;
 use super::time::{Clock, Time};
 use crate::base::retry_hints::RetryHints;
 use crate::base::supervisor::WorkKind;
@@ -27,13 +27,13 @@ fn pointers_round_trip_and_sort_by_time() {
         let mut choices = Choices::new(input);
         let [(one_ms, one_key), (other_ms, other_key)] = [(); 2].map(|()| {
             let ms = choices.number();
-            let job = choices.text(40);
+            let name = choices.text(40);
             let nonce = choices.number();
-            let key = QUEUE.pointer(Time::new(Clock::Journal, ms), nonce, &job);
+            let key = QUEUE.pointer(Time::new(Clock::Journal, ms), nonce, &name);
             assert_eq!(nonce_of(key.as_str()), Some(nonce));
             assert_eq!(
-                parse(key.as_str()).map(|parsed| (parsed.due_ms, parsed.job)),
-                Some((ms, job.as_str()))
+                parse(key.as_str()).map(|parsed| (parsed.due_ms, parsed.name)),
+                Some((ms, name.as_str()))
             );
             (ms, key)
         });

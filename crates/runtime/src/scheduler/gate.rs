@@ -1,5 +1,5 @@
-//! Says whether jobs may call one other application, their *callee*. While a gate is closed, those jobs wait in the
-//! [waiting room](super::waiting_room), and write no effects.
+//! Says whether work items may call one other application, their *callee*. While a gate is closed, those items wait in
+//! the [waiting room](super::waiting_room), and write no effects.
 //!
 //! | state | becomes | when |
 //! |---|---|---|
@@ -21,19 +21,19 @@ use tokio::sync::Notify;
 use super::turnstile::Turnstile;
 use super::waiting_room::{Park, park};
 
-/// More than one, since a single node may refuse jobs while the other nodes of the callee take them.
+/// More than one, since a single node may refuse work items while the other nodes of the callee take them.
 const REFUSALS_MAX: u32 = 16;
 
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
 
-/// What this node knows about the ability of one callee to run jobs.
+/// What this node knows about the ability of one callee to run work items.
 #[derive(Debug)]
 pub(crate) struct Gate {
     pub(super) application: String,
     /// Only a gate refers to [`park`], so the linker leaves the waiting room out of a program without gates.
     pub(super) park: Park,
-    /// Counts the attempts at deliveries, sends and steps that were postponed because of this callee. A job that is
-    /// parked at the closed gate counts once.
+    /// Counts the attempts at deliveries, jobs and steps that were postponed because of this callee. A work item that
+    /// is parked at the closed gate counts once.
     pub(crate) postponed: Counter,
     /// Set if the callee is a system behind a circuit breaker or a rate limit.
     pub(crate) turnstile: Option<Arc<Turnstile>>,
@@ -50,18 +50,18 @@ struct State {
     refused_at: Duration,
 }
 
-/// What a job needs of its callee before it goes on.
+/// What a work item needs of its callee before it goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
-    /// Nothing. The job has its own `Retry`, which counts each attempt, and so must be able to give up.
+    /// Nothing. The work item has its own `Retry`, which counts each attempt, and so must be able to give up.
     Nothing,
-    /// The callee is not down. The job is about to be bound to that callee, which costs an effect and no call.
+    /// The callee is not down. The work item is about to be bound to that callee, which costs an effect and no call.
     Response,
     /// The callee is neither down nor refusing.
     Readiness,
 }
 
-/// The application that a job is about to call.
+/// The application that a work item is about to call.
 #[derive(Clone, Debug)]
 pub(crate) struct Callee {
     pub(crate) gate: Arc<Gate>,
@@ -116,7 +116,7 @@ impl Gate {
 }
 
 impl Callee {
-    /// True if the job has what it needs at the time `now`.
+    /// True if the work item has what it needs at the time `now`.
     pub(super) fn is_open(&self, now: Duration) -> bool {
         let state = self.gate.state.lock();
         let is_pausing = state.refusals >= REFUSALS_MAX && now < state.refused_at + REFUSAL_PAUSE;

@@ -1,4 +1,4 @@
-//! Records for how long jobs were *held*: kept from running until an operator allows it. Such a *hold* follows a
+//! Records for how long work items were *held*: kept from running until an operator allows it. Such a *hold* follows a
 //! restore, or a start with `CATGA_HOLD_JOBS`.
 //!
 //! A held saga cannot read the events that it waits for. So retention keeps events longer, by the duration of each
@@ -18,10 +18,10 @@ const KEY: &str = "catga.agenda/held-time";
 /// The most ended holds that are recorded. Beyond that, the two oldest are merged into one.
 const HOLDS_MAX: usize = 16;
 
-/// The record of the periods in which jobs were held.
+/// The record of the periods in which work items were held.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HeldTime {
-    /// The journal time at which the current hold began; `None` if no jobs are held.
+    /// The journal time at which the current hold began; `None` if no work items are held.
     #[prost(uint64, optional, tag = "1")]
     since_ms: Option<u64>,
     /// The holds that have ended, oldest first.

@@ -1,9 +1,9 @@
 //! The interface through which the scanners apply concurrency limits by key, such as "at most two exports for each
 //! customer at once".
 //!
-//! A *pointer* is a record that says when a job is due. A *scanner* reads the due pointers, and normally starts a
-//! worker for each. But it passes a pointer with a [`Limit`] to the [`Limiter`] of the job's kind, which starts the
-//! worker once few enough jobs with that key are running.
+//! A *pointer* is a record that says when a work item is due. A *scanner* reads the due pointers, and normally starts a
+//! worker for each. But it passes a pointer with a [`Limit`] to the [`Limiter`] of the item's kind, which starts the
+//! worker once few enough items with that key are running.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use tokio::sync::Notify;
 use super::time::{Clock, Time};
 use super::workers::LimitGuard;
 
-/// A job's concurrency limit. It is stored in the job's record and in its pointers.
+/// A work item's concurrency limit. It is stored in the item's record and in its pointers.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Limit {
-    /// The hash of the key that the program has chosen. The jobs with the same command and key form one *lane*.
+    /// The hash of the key that the program has chosen. The work items with the same command and key form one *lane*.
     #[prost(fixed64, tag = "1")]
     pub(crate) lane: u64,
-    /// The most jobs with this command and key that run at once.
+    /// The most work items with this command and key that run at once.
     #[prost(uint32, tag = "2")]
     pub(crate) most: u32,
 }
@@ -54,13 +54,13 @@ pub(crate) trait Limiter: Sync {
     /// Tells the limiter that a scanner has read one page of pointers, and has yet to read those due at `next` or
     /// later.
     ///
-    /// The limiter can then wait for these pointers before it chooses a job. The report is valid until the scanner
-    /// drops the returned `Arc`.
+    /// The limiter can then wait for these pointers before it chooses a work item. The report is valid until the
+    /// scanner drops the returned `Arc`.
     fn report_cursor(&self, next: Time) -> Option<Arc<Time>>;
 }
 
 impl Limit {
-    /// A limit of `most` running jobs for `key`.
+    /// A limit of `most` running work items for `key`.
     pub(crate) fn new(key: &str, most: u32) -> Self {
         Self { lane: payload_hash(key.as_bytes()), most }
     }

@@ -1,4 +1,4 @@
-//! Reads and decodes the records below a prefix, such as all sends, one page at a time.
+//! Reads and decodes the records below a prefix, such as all jobs, one page at a time.
 //!
 //! [`RecordScan`] is the iterator for the runtime's own code. [`Listing`] is a page of results for a program or an
 //! operator.
@@ -23,7 +23,7 @@ const PAGE: usize = 256;
 /// The most items of a [`Listing`].
 pub(crate) const ITEMS_MAX: usize = 1000;
 
-/// A page of sends, sagas or leases, in the order of their names unless the method says otherwise.
+/// A page of jobs, sagas or leases, in the order of their names unless the method says otherwise.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Listing<T> {
@@ -59,7 +59,7 @@ pub(crate) struct ScannedPointer {
     pub(crate) key: StreamName,
     /// The time in its key, without the downtimes since it was set.
     pub(crate) due: Time,
-    /// The command of its job; empty if the pointer was stored without a value.
+    /// The command of its work item; empty if the pointer was stored without a value.
     pub(crate) command: String,
 }
 

@@ -1,15 +1,15 @@
-//! Runs the tasks of the scheduler for as long as this node owns jobs, for example while it is the leader.
+//! Runs the tasks of the scheduler for as long as this node owns scheduled work, for example while it is the leader.
 //!
 //! An [`Owner`] stands for one such period. It passes through three phases:
 //!
 //! | phase | what runs | ends when |
 //! |---|---|---|
 //! | prepare | catching up with the journal, reading releases and pauses, recording a downtime | these are done |
-//! | dispatch | the scanners, the background tasks of the jobs, and the job counts | the node begins to shut down |
-//! | drain | the workers that have begun, and any job that running work waits for | no worker is left |
+//! | dispatch | the scanners, the background tasks of the work items, and the work counts | the node begins to shut down |
+//! | drain | the workers that have begun, and any item that running work waits for | no worker is left |
 //!
-//! A change of the ownership ends any phase at once. If the node still owns jobs, a new [`Owner`] then begins with the
-//! first phase.
+//! A change of the ownership ends any phase at once. If the node still owns scheduled work, a new [`Owner`] then begins
+//! with the first phase.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -23,12 +23,12 @@ use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 
 use super::downtime::{DOWNTIMES, Downtimes, record_clocks};
-use super::job::Registration;
 use super::runner::Runner;
 use super::scanner::Scanner;
+use super::scheduled_work::Registration;
 use super::supervision::Task;
 use super::time::Clock;
-use super::{SIGNALLED, Scheduler, Tasks, job_counts};
+use super::{SIGNALLED, Scheduler, Tasks, work_counts};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
@@ -39,17 +39,17 @@ use crate::command::commit::Writes;
 /// is set forward after that reading looks like a downtime too. Frequent readings leave little time for this mistake.
 const RECORD_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Runs the jobs of this node until their ownership changes. Dropping it ends all workers that it has started.
+/// Runs the work items of this node until their ownership changes. Dropping it ends all workers that it has started.
 struct Owner<'s> {
     scheduler: &'s Scheduler,
-    /// One for each kind of job, in the order of their registration.
+    /// One for each kind of work, in the order of their registration.
     runners: Vec<Arc<Runner>>,
     /// Signalled on drop. The workers are tasks of their own, and end at this signal.
     ended: Arc<Watermark>,
 }
 
 impl Scheduler {
-    /// Runs an `Owner` of the `kinds` of job whenever this node owns jobs.
+    /// Runs an `Owner` of the `kinds` of work item whenever this node owns scheduled work.
     ///
     /// Returns once the node has drained at shutdown, or once its release is outdated: the journal has a schema that
     /// this release cannot read. Returns at once if the journal has no clock.
@@ -63,12 +63,12 @@ impl Scheduler {
                 break;
             }
 
-            // The epoch is a number that stays the same while this node owns the same jobs. Read `changes` first, so
-            // that a change between the two reads is not missed.
+            // The epoch is a number that stays the same while this node owns the same work items. Read `changes` first,
+            // so that a change between the two reads is not missed.
             let mut seen = changes.get();
             let epoch = commands.balancer.scheduler_epoch();
             if epoch.is_none() {
-                // This node owns no jobs until the ownership changes.
+                // This node owns no work items until the ownership changes.
                 unless(self.draining(), changes.reach(seen.next())).await;
                 continue;
             }
@@ -87,7 +87,7 @@ impl Scheduler {
             let owner = Owner::new(self, kinds, state);
             unless(ended, Box::pin(owner.run())).await;
             drop(owner);
-            job_counts::clear(self);
+            work_counts::clear(self);
         }
     }
 }
@@ -101,8 +101,8 @@ impl<'s> Owner<'s> {
         let ended = Arc::<Watermark>::default();
         let mut runners = Vec::new();
         for kind in kinds {
-            let job = (kind.new_job)(state);
-            runners.push(Runner::new(scheduler, kind.queue, job, Arc::clone(&ended)));
+            let scheduled = (kind.new_work)(state);
+            runners.push(Runner::new(scheduler, kind.queue, scheduled, Arc::clone(&ended)));
         }
         Self { scheduler, runners, ended }
     }
@@ -124,7 +124,7 @@ impl<'s> Owner<'s> {
 
         let mut tasks_in_drain = Vec::new();
         for runner in &owned {
-            let background = runner.job.start(runner);
+            let background = runner.scheduled.start(runner);
             for task in background.tasks {
                 tasks.push(task);
             }
@@ -133,9 +133,9 @@ impl<'s> Owner<'s> {
             }
         }
 
-        // The leader counts the jobs of all kinds, also those that other nodes own.
+        // The leader counts the work items of all kinds, also those that other nodes own.
         if scheduler.node.runs_here() {
-            let count = || job_counts::run(scheduler, &self.runners);
+            let count = || work_counts::run(scheduler, &self.runners);
             tasks.push(scheduler.supervise(WorkKind::Task, "count of jobs", count));
         }
 
@@ -149,21 +149,21 @@ impl<'s> Owner<'s> {
         unless(scheduler.draining(), join(tasks.count(), record_times)).await;
 
         // The drain phase.
-        unless(self.until_idle(), self.run_awaited_jobs(&owned, &tasks_in_drain)).await;
+        unless(self.until_idle(), self.run_awaited_work(&owned, &tasks_in_drain)).await;
         self.record_time(&scanners).await;
     }
 
-    /// The prepare phase: brings this node up to date before it starts its first job.
+    /// The prepare phase: brings this node up to date before it starts its first work item.
     async fn prepare(&self) {
         let scheduler = self.scheduler;
         let commands = &scheduler.commands;
         if !commands.node.runs_here() {
-            // Catch up first, so that jobs completed by the former owner do not run again.
+            // Catch up first, so that work items completed by the former owner do not run again.
             let catch_up = || async { scheduler.node.linearizable_head().await.map(drop) };
             scheduler.supervise(WorkKind::Task, "catching up", catch_up).await;
         }
 
-        // The entries just applied may show that the release of this node is outdated. It must then start no job.
+        // The entries just applied may show that the release of this node is outdated. It must then start no work item.
         let confirm_release = || commands.releases.confirm_release();
         scheduler.supervise(WorkKind::Task, "registrations", confirm_release).await;
         let read_pauses = || commands.pauses.refresh(&commands.node);
@@ -179,11 +179,11 @@ impl<'s> Owner<'s> {
         }
     }
 
-    /// Waits until the subscribers of the draining node have ended their deliveries, and then until each kind of job
+    /// Waits until the subscribers of the draining node have ended their deliveries, and then until each kind of work
     /// has no worker.
     ///
-    /// The kinds are awaited in the order of their registration, sends before sagas. The order matters, since a
-    /// delivery or a send may still start a saga.
+    /// The kinds are awaited in the order of their registration, jobs before sagas. The order matters, since a
+    /// delivery or a job may still start a saga.
     async fn until_idle(&self) {
         self.scheduler.drain.delivered.reach(SIGNALLED).await;
         for runner in &self.runners {
@@ -191,10 +191,10 @@ impl<'s> Owner<'s> {
         }
     }
 
-    /// Keeps the [awaited](super::job::Queue::is_awaited) kinds of job, such as sagas, going during a drain. Their
-    /// scanners and `background` tasks run only while an attempt, such as a subscriber's delivery, waits for the answer
-    /// of such a job. Never returns.
-    async fn run_awaited_jobs(&self, owned: &[&Arc<Runner>], background: &[Task<'_>]) {
+    /// Keeps the [awaited](super::scheduled_work::Queue::is_awaited) kinds of work, such as sagas, going during a
+    /// drain. Their scanners and `background` tasks run only while an attempt, such as a subscriber's delivery, waits
+    /// for the answer of such a work item. Never returns.
+    async fn run_awaited_work(&self, owned: &[&Arc<Runner>], background: &[Task<'_>]) {
         let mut awaited = owned.to_vec();
         awaited.retain(|runner| runner.queue.is_awaited);
         let scanners = scanners_of(&awaited);
@@ -211,7 +211,7 @@ impl<'s> Owner<'s> {
                     for task in background {
                         tasks.push(task());
                     }
-                    // A task that fails is not repeated. The next owner continues its jobs.
+                    // A task that fails is not repeated. The next owner continues its work items.
                     tasks.count().await;
                 }
                 pending::<()>().await;
@@ -230,10 +230,10 @@ impl<'s> Owner<'s> {
         let journal = self.scheduler.journal();
         let watch = journal.watch_records(DOWNTIMES);
         loop {
-            // Drop the cached jobs. A job's timers are corrected for downtimes only when the job is loaded, so a cached
-            // job would miss a new downtime.
+            // Drop the cached work items. An item's timers are corrected for downtimes only when the item is loaded, so
+            // a cached item would miss a new downtime.
             for runner in owned {
-                runner.job.clear_cache();
+                runner.scheduled.clear_cache();
             }
 
             let mut scans = Tasks::new();
@@ -256,7 +256,8 @@ impl<'s> Owner<'s> {
     /// Commits an effect whose purpose is to store the current journal time, so that a restart continues from that
     /// time. Does nothing if nothing waits for a journal time.
     ///
-    /// If a timer may be pending, in the journal or in a running job, the effect also records a reading of both clocks.
+    /// If a timer may be pending, in the journal or in a running work item, the effect also records a reading of both
+    /// clocks.
     ///
     /// Retention also waits for a journal time, before it forgets a stream. If nothing else waits, an empty effect is
     /// committed, and only at shutdown. Retention's wait takes weeks, so it is not worth an effect each minute.
@@ -284,7 +285,7 @@ impl<'s> Owner<'s> {
 impl Drop for Owner<'_> {
     fn drop(&mut self) {
         for runner in &self.runners {
-            runner.job.stop();
+            runner.scheduled.stop();
         }
         self.ended.advance(SIGNALLED);
     }

@@ -1,7 +1,7 @@
 //! Connects a worker with the circuit breakers and rate limits that its handler meets.
 //!
-//! Only an attempt shows which system a job calls. A guard notes its refusal here, and the worker then
-//! [parks](super::waiting_room) the job at that guard's gate. The job's next worker brings a [`Turn`] with it.
+//! Only an attempt shows which system a work item calls. A guard notes its refusal here, and the worker then
+//! [parks](super::waiting_room) the item at that guard's gate. The item's next worker brings a [`Turn`] with it.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::gate::{Callee, Gate, Need};
 use super::turnstile::{Turn, Turnstile};
-use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::attempt_failure::{AttemptFailure, FailureKind};
 
 /// Enough for the parallel steps of a saga. Older refusals are those that a handler has ignored.
 const REFUSALS_MAX: usize = 1024;
@@ -28,7 +28,7 @@ struct Notes {
     awaited: Option<Callee>,
 }
 
-/// Runs the `work` of a worker. Without `may_park`, no refusal is noted, so the job is postponed in the journal.
+/// Runs the `work` of a worker. Without `may_park`, no refusal is noted, so the work item is postponed in the journal.
 pub(super) fn scope<F: Future>(
     may_park: bool,
     turn: Option<Turn>,
@@ -42,22 +42,22 @@ fn with_notes<T>(change: impl FnOnce(&mut Notes) -> T) -> Option<T> {
     NOTES.try_with(|notes| change(&mut notes.borrow_mut())).ok()
 }
 
-/// True if the calling code is a job that is parked after a refusal. A delivery to a subscriber is not.
+/// True if the calling code is a work item that is parked after a refusal. A delivery to a subscriber is not.
 pub(crate) fn may_park() -> bool {
     with_notes(|notes| notes.may_park).unwrap_or(false)
 }
 
-/// Gives the current job a further turn.
+/// Gives the current work item a further turn.
 pub(crate) fn add_turn(turn: Turn) {
     with_notes(|notes| notes.turns.push(turn));
 }
 
-/// True if the current job has a turn that it has not used yet.
+/// True if the current work item has a turn that it has not used yet.
 pub(crate) fn has_turn() -> bool {
     with_notes(|notes| !notes.turns.is_empty()).unwrap_or(false)
 }
 
-/// Takes the current job's turn at `turnstile`, if it has one.
+/// Takes the current work item's turn at `turnstile`, if it has one.
 pub(crate) fn take_turn(turnstile: &Arc<Turnstile>) -> Option<Turn> {
     with_notes(|notes| {
         let index = notes.turns.iter().position(|turn| turn.is_at(turnstile))?;
@@ -81,8 +81,8 @@ pub(crate) fn note(gate: &Arc<Gate>, wait: Duration) {
 ///
 /// An attempt is postponed by the longest wait that was asked for. So that time identifies the refusal, even among
 /// those of the parallel steps of a saga.
-pub(crate) fn cause_of(error: &JobError) -> Option<Callee> {
-    let JobErrorKind::Postponed(wait) = error.kind else { return None };
+pub(crate) fn cause_of(error: &AttemptFailure) -> Option<Callee> {
+    let FailureKind::Postponed(wait) = error.kind else { return None };
     if error.hints().wait() > wait {
         return None;
     }
@@ -93,7 +93,7 @@ pub(crate) fn cause_of(error: &JobError) -> Option<Callee> {
     Some(Callee { gate, need: Need::Readiness })
 }
 
-/// Notes that the job has recorded nothing, and must be parked for `callee`.
+/// Notes that the work item has recorded nothing, and must be parked for `callee`.
 pub(crate) fn set_awaited(callee: Callee) {
     with_notes(|notes| notes.awaited = Some(callee));
 }

@@ -1,9 +1,9 @@
-//! Keeps jobs from running while the journal is [held](crate::command::hold), and ends the hold.
+//! Keeps work items from running while the journal is [held](crate::command::hold), and ends the hold.
 //!
-//! A journal has an *incarnation*, a number that changes with each restore. Each job records the incarnation in which
-//! it was created. Earlier releases recorded no hold at a restore, so a job with another number than the journal's
+//! A journal has an *incarnation*, a number that changes with each restore. Each item records the incarnation in which
+//! it was created. Earlier releases recorded no hold at a restore, so an item with another number than the journal's
 //! waits for `resume` even without one. When a module moves to another
-//! application, the same field is used to hold the module's jobs: see [`HANDED_OVER`].
+//! application, the same field is used to hold the module's items: see [`HANDED_OVER`].
 
 use std::sync::atomic::Ordering;
 
@@ -17,23 +17,24 @@ pub(crate) use crate::command::lineage::RESUMED;
 use crate::command::lineage::{Lineage, is_resumed};
 use crate::command::stored::encode;
 
-/// Stored in place of a job's incarnation while the job moves to another application with its module. Such a job is
-/// held even after `resume`.
+/// Stored in place of a work item's incarnation while the item moves to another application with its module. Such an
+/// item is held even after `resume`.
 pub(crate) const HANDED_OVER: u64 = u64::MAX;
 
-/// What the move of a module to another application does to one job. Each variant has the name of that application.
+/// What the move of a module to another application does to one work item. Each variant has the name of that
+/// application.
 #[derive(Clone, Copy)]
 pub(crate) enum Move<'a> {
-    /// Sets the job's incarnation: [`HANDED_OVER`] holds the job, and the journal's own incarnation lets it run. It
-    /// also removes any call to the named application that the job has recorded. That application has never received
-    /// the call.
+    /// Sets the work item's incarnation: [`HANDED_OVER`] holds the item, and the journal's own incarnation lets it run.
+    /// It also removes any call to the named application that the item has recorded. That application has never
+    /// received the call.
     Mark(u64, &'a str),
-    /// Ends the job in this journal without a compensation, since it goes on in the named application.
+    /// Ends the work item in this journal without a compensation, since it goes on in the named application.
     End(&'a str),
 }
 
 impl Scheduler {
-    /// True if a job that was created in `incarnation` must not run.
+    /// True if a work item that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
         if self.is_journal_held().await? {
             return Ok(true);
@@ -64,10 +65,10 @@ impl Scheduler {
         true
     }
 
-    /// True if some jobs are held until an operator lets them run. Also true if this node cannot tell, because it does
-    /// not lead or has not counted the jobs yet.
-    pub(crate) fn may_hold_jobs(&self) -> bool {
-        self.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
+    /// True if some work items are held until an operator lets them run. Also true if this node cannot tell, because it
+    /// does not lead or has not counted the items yet.
+    pub(crate) fn may_hold_work(&self) -> bool {
+        self.node.supervisor.is_held() || !self.holds_no_work.load(Ordering::Acquire)
     }
 
     /// Ends the hold.

@@ -1,8 +1,8 @@
-//! Spawns and runs the workers of one kind of job. A runner lasts as long as its [owner](super::owner): one period in
-//! which this node runs jobs, such as a term as the leader.
+//! Spawns and runs the workers of one kind of work. A runner lasts as long as its [owner](super::owner): one period in
+//! which this node runs work items, such as a term as the leader.
 //!
-//! A *pointer* is a record that says when a job is due, and a job's *mailbox* collects its due pointers. A worker is a
-//! task that calls [`Job::run`] for one job, until that job's mailbox is empty.
+//! A *pointer* is a record that says when an item is due, and an item's *mailbox* collects its due pointers. A worker
+//! is a task that calls [`ScheduledWork::run`] for one item, until that item's mailbox is empty.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use catga_host::BoxFuture;
 use catga_journal::Watermark;
 
 use super::gate::{Callee, Gate};
-use super::job::{Job, Queue};
+use super::scheduled_work::{Queue, ScheduledWork};
 use super::waiting_room::WaitingRoom;
 use super::workers::{Mailbox, WorkerPlace, Workers};
 use super::{SIGNALLED, Scheduler, refusals};
 use crate::base::race::unless;
 
-/// One kind of job with its workers. Each worker is a task of its own, and has an `Arc` of the runner.
+/// One kind of work with its workers. Each worker is a task of its own, and has an `Arc` of the runner.
 pub(crate) struct Runner {
     pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) workers: Workers,
     pub(super) queue: &'static Queue,
-    pub(super) job: Box<dyn Job>,
+    pub(super) scheduled: Box<dyn ScheduledWork>,
     pub(super) waiting_room: WaitingRoom,
     /// Signalled when the owner ends, which ends the workers.
     ended: Arc<Watermark>,
@@ -31,7 +31,7 @@ impl Runner {
     pub(super) fn new(
         scheduler: &Arc<Scheduler>,
         queue: &'static Queue,
-        job: Box<dyn Job>,
+        scheduled: Box<dyn ScheduledWork>,
         ended: Arc<Watermark>,
     ) -> Arc<Self> {
         let node = &scheduler.node;
@@ -41,7 +41,7 @@ impl Runner {
             scheduler: Arc::clone(scheduler),
             workers,
             queue,
-            job,
+            scheduled,
             waiting_room,
             ended,
         });
@@ -51,7 +51,8 @@ impl Runner {
         runner
     }
 
-    /// True if this node runs all or some jobs of this kind. A node that was started with `CATGA_HOLD_JOBS` runs none.
+    /// True if this node runs all or some work items of this kind. A node that was started with `CATGA_HOLD_JOBS` runs
+    /// none.
     pub(super) fn is_owned(&self) -> bool {
         let commands = &self.scheduler.commands;
         !commands.node.supervisor.is_held()
@@ -76,26 +77,26 @@ impl Runner {
         drop(self.scheduler.node.host.spawn(self.queue.name, Box::pin(task)));
     }
 
-    /// False if no job can be parked, because the waiting room is full or the node drains. A job then calls its callee
-    /// in any case.
+    /// False if no work item can be parked, because the waiting room is full or the node drains. An item then calls its
+    /// callee in any case.
     pub(crate) fn can_park(&self) -> bool {
         !self.scheduler.drain.has_begun() && !self.waiting_room.is_full()
     }
 
-    /// True if a job must not call `callee` now, but wait for it.
+    /// True if a work item must not call `callee` now, but wait for it.
     pub(crate) fn is_away(&self, callee: &Callee) -> bool {
         !callee.is_open(self.scheduler.node.host.now()) && self.can_park()
     }
 
     /// Moves the worker of `mailbox` into a slot of the callee of `gate`. Returns false if no such slot is free.
     pub(crate) fn try_move_to(&self, gate: &Arc<Gate>, command: &str, mailbox: &Mailbox) -> bool {
-        // A job must not overtake those that wait.
+        // A work item must not overtake those that wait.
         (mailbox.is_at(gate) || !self.waiting_room.has_line(gate, command))
             && self.try_move_ahead(gate, command, mailbox)
     }
 
-    /// As [`try_move_to`](Self::try_move_to), but takes a free slot even if other jobs are parked. A slot that their
-    /// line already waits for is not free.
+    /// As [`try_move_to`](Self::try_move_to), but takes a free slot even if other work items are parked. A slot that
+    /// their line already waits for is not free.
     pub(crate) fn try_move_ahead(
         &self,
         gate: &Arc<Gate>,
@@ -116,14 +117,14 @@ impl Runner {
         *mailbox.place.lock() = WorkerPlace::new(slot, None);
     }
 
-    /// Runs the job of `mailbox` until no due pointer is left.
+    /// Runs the work item of `mailbox` until no due pointer is left.
     async fn work(self: &Arc<Self>, mailbox: &Mailbox) {
         let run = || {
             let turn = mailbox.place.lock().turn.take();
-            refusals::scope(self.can_park(), turn, self.job.run(self, mailbox))
+            refusals::scope(self.can_park(), turn, self.scheduled.run(self, mailbox))
         };
         while !self.workers.release(mailbox) {
-            // Keep the guards until this iteration ends, so that the job counts against its concurrency limit while it
+            // Keep the guards until this iteration ends, so that the work counts against its concurrency limit while it
             // runs.
             let _limit_guards = mailbox.take_limit_guards();
             if self.is_draining() || self.scheduler.retrying(&mailbox.work, run).await.is_none() {
@@ -140,8 +141,9 @@ impl Runner {
         }
     }
 
-    /// True if the jobs of this kind must begin nothing more, because the node shuts down. [Awaited](Queue::is_awaited)
-    /// jobs, such as sagas, go on as long as other work, such as a delivery, waits for one of them.
+    /// True if the work items of this kind must begin nothing more, because the node shuts down.
+    /// [Awaited](Queue::is_awaited) items, such as sagas, go on as long as other work, such as a delivery, waits for
+    /// one of them.
     fn is_draining(&self) -> bool {
         if self.queue.is_awaited {
             self.scheduler.is_draining()

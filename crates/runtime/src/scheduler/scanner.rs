@@ -1,18 +1,19 @@
-//! Reads the pointers of one kind of job on one clock, in the order of their times, and dispatches each when it is due.
+//! Reads the pointers of one kind of work on one clock, in the order of their times, and dispatches each when it is
+//! due.
 //!
-//! A pointer is a small record whose key says when a job is due. To dispatch it, the scanner follows the first row that
-//! applies:
+//! A pointer is a small record whose key says when a work item is due. To dispatch it, the scanner follows the first
+//! row that applies:
 //!
 //! | if | the scanner |
 //! |---|---|
-//! | the job's command is paused | skips the pointer, and scans again after the pause |
-//! | the job has a concurrency limit | passes the pointer to the [limiter](super::limiter) |
-//! | the job has a worker | puts the pointer into the mailbox of that worker |
-//! | the job's command has a free slot and no backlog | starts a worker |
+//! | the item's command is paused | skips the pointer, and scans again after the pause |
+//! | the item has a concurrency limit | passes the pointer to the [limiter](super::limiter) |
+//! | the item has a worker | puts the pointer into the mailbox of that worker |
+//! | the item's command has a free slot and no backlog | starts a worker |
 //! | none applies, or the limiter is full | adds the pointer to the command's [backlog](super::backlogs) |
 //!
-//! A *slot* is the permission to run one worker, and a *backlog* is a command's due jobs that wait for a slot. The scan
-//! itself never waits for a slot, so a slow command does not hold up the others. The waiting is done by a separate
+//! A *slot* is the permission to run one worker, and a *backlog* is a command's due items that wait for a slot. The
+//! scan itself never waits for a slot, so a slow command does not hold up the others. The waiting is done by a separate
 //! future for each backlog.
 
 use std::future::poll_fn;
@@ -42,7 +43,7 @@ const PAGE: usize = 64;
 /// The longest sleep before the scanner reads the next pointer again, since that pointer may have been deleted.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Dispatches the pointers of one kind of job on one clock.
+/// Dispatches the pointers of one kind of work on one clock.
 pub(super) struct Scanner<'r> {
     runner: &'r Arc<Runner>,
     clock: Clock,
@@ -122,8 +123,8 @@ impl<'r> Scanner<'r> {
             if wait.is_zero() {
                 cursor = self.dispatch_page(from, backlogs).await?;
                 // Before yielding, tell the limiter that more due pointers may follow, so that it waits for them before
-                // it chooses the next job.
-                let _reported = match (self.runner.job.limiter(), &cursor) {
+                // it chooses the next work item.
+                let _reported = match (self.runner.scheduled.limiter(), &cursor) {
                     (Some(limiter), Some(next)) => limiter.report_cursor(self.time_of(next)),
                     _ => None,
                 };
@@ -143,8 +144,8 @@ impl<'r> Scanner<'r> {
 
     /// Moves `cursor` back to the lowest pointer that was written since the last call.
     ///
-    /// `resumed` reports that an operator has let jobs run again, after a pause or a restore. The cursor then goes back
-    /// to the beginning, since the scan has already passed the pointers of those jobs.
+    /// `resumed` reports that an operator has let work items run again, after a pause or a restore. The cursor then
+    /// goes back to the beginning, since the scan has already passed the pointers of those items.
     fn rewind(
         &self,
         cursor: Option<String>,
@@ -176,7 +177,7 @@ impl<'r> Scanner<'r> {
         let page = commands.node.journal.records(&self.prefix, from, PAGE).await?;
         for (key, head) in page.records {
             let value = PointerValue::read(&head.value);
-            let Some((time, job)) = self.parse(&key, &value) else { continue };
+            let Some((time, name)) = self.parse(&key, &value) else { continue };
 
             let now = Now::of(commands);
             if !now.has_reached(time) {
@@ -192,23 +193,23 @@ impl<'r> Scanner<'r> {
                 continue;
             }
             if let Some(limit) = value.limit
-                && let Some(limiter) = self.runner.job.limiter()
+                && let Some(limiter) = self.runner.scheduled.limiter()
             {
                 if !limiter.try_add(&value.command, self.clock, &key, limit, value.is_urgent) {
-                    backlogs.add(&self.backlog_of(job, value).await, key.as_str());
+                    backlogs.add(&self.backlog_of(name, value).await, key.as_str());
                 }
                 continue;
             }
-            if workers.post(job, &key) {
+            if workers.post(name, &key) {
                 continue;
             }
 
-            let backlog = self.backlog_of(job, value).await;
+            let backlog = self.backlog_of(name, value).await;
             let slots = workers.slots(&backlog.command);
-            // A job must not overtake its backlog.
+            // A work item must not overtake its backlog.
             let slot = if backlogs.contains(&backlog) { None } else { slots.try_take() };
             match slot {
-                Some(slot) => self.start_worker(job, &key, time, &slots, slot),
+                Some(slot) => self.start_worker(name, &key, time, &slots, slot),
                 None => backlogs.add(&backlog, key.as_str()),
             }
         }
@@ -238,10 +239,10 @@ impl<'r> Scanner<'r> {
                 let page = commands.node.journal.records(&self.prefix, &from, PAGE).await?;
                 for (key, head) in page.records {
                     let value = PointerValue::read(&head.value);
-                    let Some((time, job)) = self.parse(&key, &value) else { continue };
+                    let Some((time, name)) = self.parse(&key, &value) else { continue };
                     let limit = value.limit;
                     let is_in_backlog = key.as_str() <= last.as_str()
-                        && self.backlog_of(job, value).await == backlog;
+                        && self.backlog_of(name, value).await == backlog;
                     if !is_in_backlog {
                         continue;
                     }
@@ -252,15 +253,15 @@ impl<'r> Scanner<'r> {
                     }
 
                     if let Some(limit) = limit
-                        && let Some(limiter) = self.runner.job.limiter()
+                        && let Some(limiter) = self.runner.scheduled.limiter()
                     {
                         while !limiter.try_add(command, self.clock, &key, limit, backlog.is_urgent)
                         {
                             limiter.room_freed().notified().await;
                         }
-                    } else if !workers.post(job, &key) {
+                    } else if !workers.post(name, &key) {
                         let slot = slots.take().await;
-                        self.start_worker(job, &key, time, &slots, slot);
+                        self.start_worker(name, &key, time, &slots, slot);
                     }
                 }
                 cursor = page.next;
@@ -270,18 +271,18 @@ impl<'r> Scanner<'r> {
         Ok(())
     }
 
-    /// True if an operator has paused the jobs of `command`.
+    /// True if an operator has paused the work items of `command`.
     ///
-    /// Paused jobs wait only in the journal, and take no memory. The scan begins again when they are resumed.
+    /// Paused items wait only in the journal, and take no memory. The scan begins again when they are resumed.
     fn is_paused(&self, command: &str) -> bool {
         let pauses = &self.runner.scheduler.commands.pauses;
         self.runner.queue.pausable.is_some_and(|pausable| pauses.is_paused(pausable, command))
     }
 
-    /// Starts a worker for `job` in `slot`, and records how long after its `due` time that happens.
-    fn start_worker(&self, job: &str, pointer: &StreamName, due: Time, slots: &Slots, slot: Slot) {
+    /// Starts a worker for `name` in `slot`, and records how long after its `due` time that happens.
+    fn start_worker(&self, name: &str, pointer: &StreamName, due: Time, slots: &Slots, slot: Slot) {
         let scheduler = &self.runner.scheduler;
-        if let Some(mailbox) = self.runner.workers.open(job, pointer, &slots.work, slot, None) {
+        if let Some(mailbox) = self.runner.workers.open(name, pointer, &slots.work, slot, None) {
             self.runner.spawn_worker(mailbox);
         }
         if self.clock != Clock::Ready {
@@ -289,24 +290,24 @@ impl<'r> Scanner<'r> {
         }
     }
 
-    /// The due time and the job of a pointer. Returns `None` for an invalid key, and for a timer outside the cohort of
-    /// this scanner.
+    /// The due time and the work item of a pointer. Returns `None` for an invalid key, and for a timer outside the
+    /// cohort of this scanner.
     fn parse<'k>(&self, key: &'k StreamName, value: &PointerValue) -> Option<(Time, &'k str)> {
-        let ParsedPointer { due_ms: ms, job } = parse(key.as_str())?;
+        let ParsedPointer { due_ms: ms, name } = parse(key.as_str())?;
         if let Some(cohort) = &self.cohort
             && !cohort.set_after.contains(&value.set_after?)
         {
             return None;
         }
-        Some((self.time_at(ms), job))
+        Some((self.time_at(ms), name))
     }
 
-    /// The backlog in which `job` would wait. Its command comes from the pointer's `value`, or from `Job::command_of`
-    /// if that value is empty.
-    async fn backlog_of(&self, job: &str, value: PointerValue) -> BacklogKey {
+    /// The backlog in which `name` would wait. Its command comes from the pointer's `value`, or from
+    /// `ScheduledWork::command_of` if that value is empty.
+    async fn backlog_of(&self, name: &str, value: PointerValue) -> BacklogKey {
         let PointerValue { mut command, is_urgent, .. } = value;
         if command.is_empty() {
-            command = self.runner.job.command_of(job).await;
+            command = self.runner.scheduled.command_of(name).await;
         }
         BacklogKey { command, is_urgent }
     }

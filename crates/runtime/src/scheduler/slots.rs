@@ -1,10 +1,10 @@
-//! Limits the number of jobs of one kind that run at once. Each running job occupies one *slot*.
+//! Limits the number of work items of one kind that run at once. Each running item occupies one *slot*.
 //!
 //! The limit, such as `limits.sends_running`, is the number of slots that all commands share. Each command also has a
-//! small reserve of its own. For example, with a limit of 64, one command's jobs may hang in all 64 shared slots, and
-//! each other command can still run 8 jobs.
+//! small reserve of its own. For example, with a limit of 64, one command's items may hang in all 64 shared slots, and
+//! each other command can still run 8 items.
 //!
-//! Each application that jobs call has as many slots again: see [`waiting_room`](super::waiting_room).
+//! Each application that items call has as many slots again: see [`waiting_room`](super::waiting_room).
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,34 +15,34 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::base::supervisor::Work;
 
-/// The reserve of each command is the limit of running jobs divided by this number, rounded up.
+/// The reserve of each command is the limit of running work items divided by this number, rounded up.
 const RESERVE_DIVISOR: usize = 8;
 
-/// The slots in which the jobs of one command run.
+/// The slots in which the work items of one command run.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    /// The supervisor's handle for the jobs of this command.
+    /// The supervisor's handle for the work items of this command.
     pub(crate) work: Work,
-    /// Caps this command's running jobs at the limit. Each job needs one of these permits, besides a permit from
+    /// Caps this command's running work items at the limit. Each item needs one of these permits, besides a permit from
     /// `shared` or `reserve`. Otherwise one command could fill all shared slots and its reserve too.
     own: Arc<Semaphore>,
     /// The permits that all commands share.
     shared: Arc<Semaphore>,
     /// The permits that only this command can use, when no shared one is free.
     reserve: Arc<Semaphore>,
-    /// The number of [`Waiting`] guards. There can be several, since the scheduler has one scanner of due jobs per
-    /// clock. Each scanner may have jobs of this command that wait for a slot.
+    /// The number of [`Waiting`] guards. There can be several, since the scheduler has one scanner of due work items
+    /// per clock. Each scanner may have items of this command that wait for a slot.
     backlogs: Mutex<usize>,
 }
 
-/// The permission to run one job. Dropping it frees the slot.
+/// The permission to run one work item. Dropping it frees the slot.
 #[derive(Debug)]
 pub(crate) struct Slot {
     _own: OwnedSemaphorePermit,
     _shared_or_reserve: OwnedSemaphorePermit,
 }
 
-/// While this guard lives, the supervisor knows that jobs of the command wait for a slot.
+/// While this guard lives, the supervisor knows that work items of the command wait for a slot.
 pub(crate) struct Waiting<'a>(&'a Slots);
 
 impl Slots {
@@ -77,7 +77,7 @@ impl Slots {
         Slot { _own: own, _shared_or_reserve: shared_or_reserve }
     }
 
-    /// Tells the supervisor that jobs wait for a slot, so that it can detect a stall.
+    /// Tells the supervisor that work items wait for a slot, so that it can detect a stall.
     pub(crate) fn waiting(&self) -> Waiting<'_> {
         self.count_backlogs(1);
         Waiting(self)

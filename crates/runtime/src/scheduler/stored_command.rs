@@ -1,5 +1,5 @@
-//! Checks a command before it is stored in the record of a job, so that no job is recorded whose command is too large
-//! to run.
+//! Checks a command before it is stored in the record of a work item, so that no item is recorded whose command is too
+//! large to run.
 
 use catga_vocabulary::EncodedCommand;
 

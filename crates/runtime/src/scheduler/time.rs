@@ -1,4 +1,4 @@
-//! [`Time`] says when a job is due, and [`Now`] has the current values of the clocks to compare it with.
+//! [`Time`] says when a work item is due, and [`Now`] has the current values of the clocks to compare it with.
 //!
 //! A duration, such as "in 5 minutes", is measured in *journal time*. The leaders advance journal time with their
 //! monotonic clocks, so setting a wall clock neither fires nor delays such a *timer*. A date, such as "on Monday at
@@ -20,7 +20,7 @@ pub(crate) const WALL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The clock against which a [`Time`] is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
 pub(crate) enum Clock {
-    /// The job is due at once. [`Time::ms`] is then a journal time that serves only to sort the jobs.
+    /// The work item is due at once. [`Time::ms`] is then a journal time that serves only to sort the items.
     Ready = 0,
     /// Journal time, for timers.
     Journal = 1,
@@ -31,7 +31,7 @@ pub(crate) enum Clock {
 impl Clock {
     pub(crate) const ALL: [Self; 3] = [Self::Ready, Self::Journal, Self::Wall];
 
-    /// The name of the clock in the keys of *pointers*, the records by which the scheduler finds due jobs.
+    /// The name of the clock in the keys of *pointers*, the records by which the scheduler finds due work items.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ready => "ready",
@@ -125,7 +125,7 @@ impl Now {
         Ok(Self { journal_ms: own.journal_ms.max(journal_ms), wall, ..own })
     }
 
-    /// The time of a job that is due at once.
+    /// The time of a work item that is due at once.
     pub(crate) fn ready(self) -> Time {
         Time::new(Clock::Ready, self.journal_ms)
     }

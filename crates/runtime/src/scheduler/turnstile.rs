@@ -1,7 +1,7 @@
-//! Lets the [parked](super::waiting_room) jobs of one circuit breaker or rate limit go on, one *turn* for each call that
-//! it can admit. Urgent jobs get the turns first.
+//! Lets the [parked](super::waiting_room) work items of one circuit breaker or rate limit go on, one *turn* for each
+//! call that it can admit. Urgent items get the turns first.
 //!
-//! A turn reserves nothing: the job still passes the breaker or the limit when it makes its call. So a job that was
+//! A turn reserves nothing: the item still passes the breaker or the limit when it makes its call. So an item that was
 //! discarded, or no longer makes that call, wastes no token.
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use catga_host::{Host, timeout};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
-/// After so many turns of urgent jobs in a row, another job gets one.
+/// After so many turns of urgent work items in a row, another item gets one.
 const URGENT_STREAK_MAX: u32 = 4;
 
 /// Returns the time until the next turn, or zero if it may be granted now.
@@ -33,19 +33,19 @@ struct State {
     last_at: Duration,
     /// The numbers of ordinary and of urgent waiters.
     waiters: [u32; 2],
-    /// The turns that urgent jobs have had in a row while others waited.
+    /// The turns that urgent work items have had in a row while others waited.
     urgent_streak: u32,
 }
 
 /// The turns that were granted so far.
 #[derive(Clone, Copy)]
 pub(crate) struct Granted {
-    /// The number of jobs that have a turn, and have not reached their call yet.
+    /// The number of work items that have a turn, and have not reached their call yet.
     pub(crate) unused: u32,
     pub(crate) since_last: Duration,
 }
 
-/// The permission of one job to try its call. It is dropped at that call, or when the worker ends.
+/// The permission of one work item to try its call. It is dropped at that call, or when the worker ends.
 #[derive(Debug)]
 pub(crate) struct Turn(Arc<Turnstile>);
 
@@ -101,7 +101,7 @@ impl Turnstile {
         Ok(())
     }
 
-    /// True if a job waits for a turn.
+    /// True if a work item waits for a turn.
     pub(crate) fn has_waiters(&self) -> bool {
         self.state.lock().waiters != [0, 0]
     }

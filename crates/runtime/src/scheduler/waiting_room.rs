@@ -1,22 +1,24 @@
-//! Keeps the due jobs that cannot call another application yet, so that a slow or dead callee delays no other job.
+//! Keeps the due work items that cannot call another application yet, so that a slow or dead callee delays no other
+//! item.
 //!
 //! Each callee has [slots](super::slots) of its own. A worker that is about to call it moves into one of these, which
 //! frees the slot that the worker began in. If the callee has no free slot or its [gate](super::gate) is closed, the
-//! worker ends and *parks* its job. Parking writes nothing: the job stays due in the journal, and only the key of its
-//! pointer is in memory. So the next owner finds the job as usual.
+//! worker ends and *parks* its item. Parking writes nothing: the item stays due in the journal, and only the key of its
+//! pointer is in memory. So the next owner finds the item as usual.
 //!
-//! A parked job stands in one *line* for each callee that it waits for. It gets a worker again:
+//! A parked item stands in one *line* for each callee that it waits for. It gets a worker again:
 //!
 //! - when it is the first of a line, the gate is open, and the callee has a free slot;
 //! - when its time is over, as when the `within` of a step ends;
-//! - when another of its pointers is due, as after a cancel. The scanner sees to that, and the job stays parked too. A
-//!   needless worker is harmless, since each worker begins by reading the job.
+//! - when another of its pointers is due, as after a cancel. The scanner sees to that, and the item stays parked too. A
+//!   needless worker is harmless, since each worker begins by reading the item.
 //!
-//! A job that a circuit breaker or a rate limit has [refused](super::refusals) is parked in the same way. Its line waits
-//! for a [turn](super::turnstile), and then for an ordinary slot, since the handler runs on this node.
+//! An item that a circuit breaker or a rate limit has [refused](super::refusals) is parked in the same way. Its line
+//! waits for a [turn](super::turnstile), and then for an ordinary slot, since the handler runs on this node.
 //!
-//! A parked job does not count against its concurrency limit, so the other jobs of its key go on to other callees. It
-//! takes its place in the limit again when it gets a slot. If the key has no room then, the job returns to the limiter.
+//! A parked item does not count against its concurrency limit, so the other items of its key go on to other callees. It
+//! takes its place in the limit again when it gets a slot. If the key has no room then, the item returns to the
+//! limiter.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,12 +40,12 @@ use super::time::Clock;
 use super::turnstile::{Turn, Turnstile};
 use crate::base::race::{unless, yield_now};
 
-/// The most parked pointers of one kind of job, which take about 400 bytes each. Further jobs make their attempts, and
-/// are postponed in the journal.
+/// The most parked pointers of one kind of work, which take about 400 bytes each. Further work items make their
+/// attempts, and are postponed in the journal.
 pub(crate) const PARKED_MAX: usize = 500_000;
 
-/// The time between two jobs for a callee that has been refusing jobs. The refusal of the first closes the gate again
-/// before the second begins.
+/// The time between two work items for a callee that has been refusing items. The refusal of the first closes the gate
+/// again before the second begins.
 const PROBE_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a line waits if the limiter is full.
@@ -55,26 +57,26 @@ const FRONT: u64 = 1 << 62;
 /// The type of [`park`].
 pub(super) type Park = fn(&Arc<Runner>, Wait);
 
-/// What a job waits for after its worker has ended.
+/// What a work item waits for after its worker has ended.
 #[derive(Debug)]
 pub(crate) struct Wait {
     pub(crate) command: String,
-    /// The job's due pointers. They stay in the journal.
+    /// The work item's due pointers. They stay in the journal.
     pub(crate) pointers: Vec<StreamName>,
-    /// The job goes on as soon as it can call one of these. There is at least one.
+    /// The work item goes on as soon as it can call one of these. There is at least one.
     pub(crate) callees: Vec<Callee>,
     pub(crate) is_urgent: bool,
-    /// The time until the job needs a worker anyway.
+    /// The time until the work item needs a worker anyway.
     pub(crate) at_most: Option<Duration>,
-    /// The job's concurrency limit. A job with a limit has one callee and no `at_most`.
+    /// The work item's concurrency limit. An item with a limit has one callee and no `at_most`.
     pub(crate) limit: Option<Limit>,
 }
 
-/// The parked jobs of one kind.
+/// The parked work items of one kind.
 #[derive(Default)]
 pub(super) struct WaitingRoom {
     state: Mutex<State>,
-    /// Notified when a job is parked with a time.
+    /// Notified when a work item is parked with a time.
     time_added: Notify,
 }
 
@@ -97,8 +99,8 @@ struct State {
     numbers: u64,
 }
 
-/// The jobs of one command that wait for one callee. Urgent jobs have a line of their own, and the lines take turns at
-/// the callee's slots.
+/// The work items of one command that wait for one callee. Urgent items have a line of their own, and the lines take
+/// turns at the callee's slots.
 struct Line {
     number: u64,
     callee: Callee,
@@ -141,7 +143,7 @@ impl WaitingRoom {
         state.add(pointer.clone(), Parked { arrival, ..parked });
     }
 
-    /// True if jobs of `command` wait for the callee of `gate`.
+    /// True if work items of `command` wait for the callee of `gate`.
     pub(super) fn has_line(&self, gate: &Arc<Gate>, command: &str) -> bool {
         let is_same =
             |line: &Arc<Line>| Arc::ptr_eq(&line.callee.gate, gate) && line.command == command;
@@ -232,7 +234,7 @@ impl State {
     }
 }
 
-/// Parks a job.
+/// Parks a work item.
 pub(super) fn park(runner: &Arc<Runner>, wait: Wait) {
     let Wait { command, pointers, callees, is_urgent, at_most, limit } = wait;
     let room = &runner.waiting_room;
@@ -325,12 +327,12 @@ async fn serve_turns(runner: Arc<Runner>, line: Arc<Line>, turnstile: Arc<Turnst
     }
 }
 
-/// Starts a worker for each job whose time is over, in an ordinary slot of its command. Never returns.
+/// Starts a worker for each work item whose time is over, in an ordinary slot of its command. Never returns.
 async fn serve_times(runner: Arc<Runner>) {
     let runner = &runner;
     let host = &*runner.scheduler.node.host;
     let room = &runner.waiting_room;
-    // One future for each job, so that a command without a free slot does not hold up the others.
+    // One future for each work item, so that a command without a free slot does not hold up the others.
     let mut resuming = Tasks::new();
     loop {
         let now = host.now();
@@ -370,19 +372,19 @@ async fn resume(
 ) -> Option<()> {
     let scheduler = &runner.scheduler;
     let work = &parked.slots.work;
-    let job = parse(pointer.as_str())?.job;
-    // The pointer is gone if the job has ended meanwhile, as when a send has expired.
+    let name = parse(pointer.as_str())?.name;
+    // The pointer is gone if the work item has ended meanwhile, as when a job has expired.
     let read = || scheduler.journal().record(pointer);
     let value = PointerValue::read(&scheduler.retrying(work, read).await??.value);
 
     let mut limit_guard = None;
     if let Some(limit) = value.limit
-        && let Some(limiter) = runner.job.limiter()
+        && let Some(limiter) = runner.scheduled.limiter()
     {
         let is_on = |clock: &Clock| pointer.as_str().starts_with(&runner.queue.prefix(*clock));
         let clock = Clock::ALL.into_iter().find(is_on)?;
         limit_guard = limiter.try_start(&value.command, clock, pointer, limit, value.is_urgent);
-        // The key has no room. The job must not wait for it in a slot that the jobs of other keys need.
+        // The key has no room. The work item must not wait for it in a slot that the items of other keys need.
         if limit_guard.is_none() {
             drop((slot, turn));
             while !limiter.try_add(&value.command, clock, pointer, limit, value.is_urgent) {
@@ -392,7 +394,7 @@ async fn resume(
         }
     }
 
-    let mailbox = runner.workers.open(job, pointer, work, slot, limit_guard)?;
+    let mailbox = runner.workers.open(name, pointer, work, slot, limit_guard)?;
     mailbox.place.lock().gate = gate.cloned();
     mailbox.place.lock().turn = turn;
     runner.spawn_worker(mailbox);

@@ -1,8 +1,8 @@
-//! Keeps track of the running workers of one kind of job, so that a job never has two workers.
+//! Keeps track of the running workers of one kind of work, so that a work item never has two workers.
 //!
-//! A *pointer* is a record that says when a job is due. Another pointer may become due while the job runs, as when an
-//! event wakes a running saga. The scanner then puts that pointer into the worker's [`Mailbox`]. The worker ends once
-//! its mailbox is empty.
+//! A *pointer* is a record that says when an item is due. Another pointer may become due while the item runs, as when
+//! an event wakes a running saga. The scanner then puts that pointer into the worker's [`Mailbox`]. The worker ends
+//! once its mailbox is empty.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,17 +19,17 @@ use super::turnstile::Turn;
 use super::waiting_room::Wait;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
-/// While this guard lives, a job counts against its concurrency limit. Nothing is ever sent on the channel. The worker
+/// While this guard lives, a work counts against its concurrency limit. Nothing is ever sent on the channel. The worker
 /// drops the guard when it has handled the pointer, which wakes the receiver in the [limiter](super::limiter).
 pub(crate) type LimitGuard = oneshot::Sender<()>;
 
-/// The running jobs of one kind. Each has one worker, which occupies a *slot*: one of the limited places in which the
-/// jobs of its command may run.
+/// The running work items of one kind. Each has one worker, which occupies a *slot*: one of the limited places in which
+/// the items of its command may run.
 #[derive(Debug)]
 pub(crate) struct Workers {
     supervisor: Arc<Supervisor>,
     kind: WorkKind,
-    /// The mailbox of each running worker, by the name of its job.
+    /// The mailbox of each running worker, by the name of its work item.
     mailboxes: Mutex<BTreeMap<String, Arc<Mailbox>>>,
     /// Notified when the last mailbox is removed.
     emptied: Notify,
@@ -57,21 +57,22 @@ pub(super) struct WorkerPlace {
     pub(super) _slot: Slot,
     /// Set if the slot is one of a callee.
     pub(super) gate: Option<Arc<Gate>>,
-    /// Set if the job is to be parked when [`Job::run`](super::job::Job::run) returns.
+    /// Set if the work item is to be parked when [`ScheduledWork::run`](super::scheduled_work::ScheduledWork::run)
+    /// returns.
     pub(super) wait: Option<Box<Wait>>,
     /// The turn for which the worker was started.
     pub(super) turn: Option<Turn>,
 }
 
-/// The due pointers of one job that its worker has yet to handle.
+/// The due pointers of one work item that its worker has yet to handle.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
-    /// The name of the job.
-    pub(crate) job: String,
-    /// The supervisor's handle for all jobs of this job's command.
+    /// The name of the work item.
+    pub(crate) name: String,
+    /// The supervisor's handle for all work items of this item's command.
     pub(crate) work: Work,
-    /// Set when the worker fails and has to load its job again. Its last effect may have been committed in spite of the
-    /// failure, so the job may have ended without the worker noticing.
+    /// Set when the worker fails and has to load its work item again. Its last effect may have been committed in spite
+    /// of the failure, so the item may have ended without the worker noticing.
     pub(crate) has_failed: AtomicBool,
     pointers: Mutex<Vec<StreamName>>,
     /// One guard for each pointer that has come from the limiter.
@@ -108,7 +109,7 @@ impl Workers {
         slots
     }
 
-    /// The slots in which the jobs of `command` call the application of `gate`. They are created on first use.
+    /// The slots in which the work items of `command` call the application of `gate`. They are created on first use.
     pub(super) fn slots_at(&self, gate: &Gate, command: &str) -> Arc<Slots> {
         let mut at_callees = self.at_callees.lock();
         let known =
@@ -126,35 +127,36 @@ impl Workers {
         slots
     }
 
-    /// Puts `pointer` into the mailbox of `job`. Returns false if the job has no worker.
-    pub(super) fn post(&self, job: &str, pointer: &StreamName) -> bool {
+    /// Puts `pointer` into the mailbox of `name`. Returns false if the work item has no worker.
+    pub(super) fn post(&self, name: &str, pointer: &StreamName) -> bool {
         // The lock is held during the `put`, so that the worker cannot release its mailbox and miss the pointer.
         let mailboxes = self.mailboxes.lock();
-        let Some(mailbox) = mailboxes.get(job) else { return false };
+        let Some(mailbox) = mailboxes.get(name) else { return false };
         mailbox.put([pointer.clone()]);
         true
     }
 
-    /// Opens a mailbox with `pointer` for `job`. The caller must spawn a worker for the returned mailbox.
+    /// Opens a mailbox with `pointer` for `name`. The caller must spawn a worker for the returned mailbox.
     ///
-    /// Returns `None` if the job has got a worker meanwhile. That worker then gets `pointer`, and `slot` is freed.
+    /// Returns `None` if the work item has got a worker meanwhile. That worker then gets `pointer`, and `slot` is
+    /// freed.
     pub(crate) fn open(
         &self,
-        job: &str,
+        name: &str,
         pointer: &StreamName,
         work: &Work,
         slot: Slot,
         limit_guard: Option<LimitGuard>,
     ) -> Option<Arc<Mailbox>> {
         let mut mailboxes = self.mailboxes.lock();
-        if let Some(mailbox) = mailboxes.get(job) {
+        if let Some(mailbox) = mailboxes.get(name) {
             mailbox.put([pointer.clone()]);
             mailbox.limit_guards.lock().extend(limit_guard);
             return None;
         }
 
         let mailbox = Arc::new(Mailbox {
-            job: job.to_owned(),
+            name: name.to_owned(),
             work: work.clone(),
             has_failed: AtomicBool::new(false),
             pointers: Mutex::new(vec![pointer.clone()]),
@@ -162,22 +164,22 @@ impl Workers {
             filled: Notify::new(),
             place: Mutex::new(WorkerPlace::new(slot, None)),
         });
-        mailboxes.insert(job.to_owned(), Arc::clone(&mailbox));
+        mailboxes.insert(name.to_owned(), Arc::clone(&mailbox));
         Some(mailbox)
     }
 
     /// Removes `mailbox` if it is empty, after which its worker must end. Returns false if the worker must continue.
     pub(super) fn release(&self, mailbox: &Mailbox) -> bool {
         let mut mailboxes = self.mailboxes.lock();
-        let is_released = mailbox.is_empty() && mailboxes.remove(&mailbox.job).is_some();
+        let is_released = mailbox.is_empty() && mailboxes.remove(&mailbox.name).is_some();
         if mailboxes.is_empty() {
             self.emptied.notify_one();
         }
         is_released
     }
 
-    pub(super) fn has_worker(&self, job: &str) -> bool {
-        self.mailboxes.lock().contains_key(job)
+    pub(super) fn has_worker(&self, name: &str) -> bool {
+        self.mailboxes.lock().contains_key(name)
     }
 
     /// True if no worker runs.
@@ -210,8 +212,8 @@ impl Mailbox {
         self.place.lock().gate.as_ref().is_some_and(|own| Arc::ptr_eq(own, gate))
     }
 
-    /// Asks for the job to be [parked](super::waiting_room). `Job::run` must return next, and must not put the
-    /// pointers of `wait` back.
+    /// Asks for the work item to be [parked](super::waiting_room). `ScheduledWork::run` must return next, and must not
+    /// put the pointers of `wait` back.
     pub(crate) fn park(&self, wait: Wait) {
         self.place.lock().wait = Some(Box::new(wait));
     }

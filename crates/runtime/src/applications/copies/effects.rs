@@ -130,7 +130,7 @@ impl Translation<'_> {
             at: Timestamp::from_millis(effect.at_ms),
             context: effect.context.to_context(),
             writes,
-            cause: effect.cause.map(|cause| Cause::of_remote_job(*cause)),
+            cause: effect.cause.map(|cause| Cause::of_remote_work(*cause)),
         })
     }
 

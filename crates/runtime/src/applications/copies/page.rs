@@ -117,7 +117,7 @@ pub(super) struct CopiedEffect {
     /// The stored ids of the people whom the effect has erased.
     #[prost(string, repeated, tag = "5")]
     pub(super) erased: Vec<String>,
-    /// Set if the effect belongs to a chain of subscribers and sends, each triggered by the one before. It says where
+    /// Set if the effect belongs to a chain of subscribers and jobs, each triggered by the one before. It says where
     /// that chain began. If the chain leads to a saga in the importer, that saga gets the events since then.
     #[prost(message, optional, boxed, tag = "6")]
     pub(super) cause: Option<Box<RemoteCause>>,

@@ -3,7 +3,7 @@
 //! An [`Audience`] reads the headers of a request, and decides which principal (user or application) the call runs as.
 //! It then passes the request to one of three places, and turns the answer into a response:
 //!
-//! - [`CalleeJob`] answers a *job* of the caller: a send, a saga step or a compensation.
+//! - [`CalleeWork`] answers a *work item* of the caller: a job, a saga step or a compensation.
 //! - [`direct_call`] answers any other request for an exported command or query.
 //! - [`builtin_queries`] answers the queries of Catga itself, such as `catga.contract`.
 
@@ -17,10 +17,10 @@ use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
 use catga_vocabulary::{Fault, FaultCode, Outcome};
 
-use super::callee_job::CalleeJob;
+use super::callee_work::CalleeWork;
 use super::direct_call;
 use super::exported::ExportedMessage;
-use super::running_jobs::RunningJobs;
+use super::running_handlers::RunningHandlers;
 use crate::applications::copies::source::Source;
 use crate::applications::module_move::event_use::EventWatch;
 use crate::applications::shards::{OwnShard, passed_call};
@@ -89,7 +89,7 @@ impl Audience {
     pub(super) async fn respond(
         &self,
         node: Arc<NodeInner>,
-        running: &RunningJobs,
+        running: &RunningHandlers,
         caller: &str,
         request: CallRequest,
     ) -> Result<CallResponse, Fault> {
@@ -99,13 +99,13 @@ impl Audience {
         }
         let mut headers = self.read_headers(caller, &headers)?;
         node.context.lifecycle.check()?;
-        check_resumed(&node.jobs.scheduler).await?;
+        check_resumed(&node.scheduling.scheduler).await?;
 
         let Some(message) = self.messages.get(&*name) else {
             // This is a built-in query or an unknown name. Drop `node` first: the query may be a long poll, which must
             // not keep the node alive.
-            let calls = node.jobs.calls.clone();
-            let sagas = node.jobs.sagas.clone();
+            let calls = node.scheduling.calls.clone();
+            let sagas = node.scheduling.sagas.clone();
             drop(node);
             let reply = self.builtin_query(&calls, &sagas, caller, &name, body).await?;
             let is_json = name == description::NAME;
@@ -113,11 +113,11 @@ impl Audience {
         };
 
         let span = CallSpan::of_callee(&node.context, caller, &name, &mut headers.context);
-        let is_job = headers.job_since.is_some();
-        let answer = if !is_job {
+        let is_remote_work = headers.work_since.is_some();
+        let answer = if !is_remote_work {
             direct_call::answer(&node, message, &headers, body).await
         } else if message.is_command {
-            Box::pin(CalleeJob::new(&node, message, &headers).answer(running, body)).await
+            Box::pin(CalleeWork::new(&node, message, &headers).answer(running, body)).await
         } else {
             Err(Fault::invalid(format!("`{name}` is a query, and no job")))
         };
@@ -147,7 +147,7 @@ impl Audience {
         headers.accepts_personal = self.source.has_people || self.is_other_shard(caller);
 
         let context = &mut headers.context;
-        if headers.job_since.is_some() {
+        if headers.work_since.is_some() {
             context.receipt = Receipt::of_request(caller, sent);
         }
         // Scope idempotency keys to the calling application rather than to the user. An application then cannot reach
@@ -204,7 +204,7 @@ fn response_of(
 
 /// If `fault` has a code whose text a handler may have written, replaces that text by a fixed one and logs the failure.
 ///
-/// The text may quote personal data. If the call comes from a subscriber, a send or a saga step, the caller stores the
+/// The text may quote personal data. If the call comes from a subscriber, a job or a saga step, the caller stores the
 /// text in its own journal. Erasing the person in this application would not remove it there.
 fn withhold_text(fault: &mut Fault, message: &str, correlation_id: Option<&str>) {
     use FaultCode::{Denied, InvalidMessage, NoHandler, NotFound, PayloadMismatch, WrongState};

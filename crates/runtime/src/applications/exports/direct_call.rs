@@ -29,7 +29,7 @@ pub(super) async fn answer(
         origin::check_descends(journal, known).await?;
     }
     // A handler without a `Tx` records nothing, so this node cannot know whether an earlier request has run it.
-    let entry = node.jobs.calls.catalog.get(message.message.name);
+    let entry = node.scheduling.calls.catalog.get(message.message.name);
     let is_external = entry.is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)));
     if headers.is_repeated && is_external {
         return Ok(CallAnswer::unrecorded(Said::NotRepeated));
@@ -44,16 +44,16 @@ pub(super) async fn answer(
     if context.request.route != 0 {
         Box::pin(admit_passed_request(node, message.message.name, &mut context)).await?;
     }
-    let job = message.job_of(node, headers);
-    if let Some(job) = &job {
-        context.job = job.handle();
+    let work = message.work_of(node, headers);
+    if let Some(work) = &work {
+        context.job = work.handle();
     }
 
     // A *brief* request waits only a moment for the saga, and the caller asks again later. Allow that only with an
     // idempotency key: without one, the next request would not find the saga, and would begin a second one.
     let is_brief = headers.is_brief
         && context.key.is_some()
-        && node.jobs.calls.catalog.is_saga(message.message.name);
+        && node.scheduling.calls.catalog.is_saga(message.message.name);
     let (answer, side_effects) = if is_brief {
         SideEffects::of(Box::pin(message.run_briefly(node, &payload, context, headers))).await
     } else {
@@ -64,8 +64,8 @@ pub(super) async fn answer(
     // "not executed".
     let has_side_effects =
         side_effects > 0 && message.is_command && !matches!(answer.said, Said::Reply(_));
-    let got = match job {
-        Some(job) => job.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
+    let got = match work {
+        Some(work) => work.got(journal).await.unwrap_or_else(|_| GotEvents::unknown()),
         None => GotEvents::default(),
     };
     Ok(CallAnswer { is_external, has_side_effects, got, ..answer })

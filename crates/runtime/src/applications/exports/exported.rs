@@ -1,5 +1,5 @@
-//! Runs one exported command or query, for a direct call (whose caller waits for the answer) or for a job (a send or a
-//! saga step of the caller).
+//! Runs one exported command or query, for a direct call (whose caller waits for the answer) or for a work item (a job
+//! or a saga step of the caller).
 //!
 //! Decoding a message and encoding its answer need the message's type. [`ExportedMessage`] keeps those steps as
 //! function pointers, so the rest of the server is not generic, and is compiled only once.
@@ -29,7 +29,7 @@ use crate::calls::request::{CallHeaders, DEADLINE_MAX};
 use crate::calls::saga_polls::BRIEF_WAIT;
 use crate::command::catalog::Handler;
 use crate::command::durable::CommandVersions;
-use crate::command::jobs::{Cause, CurrentJob};
+use crate::command::jobs::{Cause, CurrentWork};
 use crate::command::schemas::CommandSchemas;
 use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
@@ -91,19 +91,19 @@ impl ExportedMessage {
         }
     }
 
-    /// Wraps the *cause* from the caller's `headers` in a `CurrentJob`; `None` if the caller has sent no cause.
+    /// Wraps the *cause* from the caller's `headers` in a `CurrentWork`; `None` if the caller has sent no cause.
     ///
     /// The cause is the event or command that has led to this call. Each saga that this message begins gets the events
     /// since that cause, and not only those since its own start.
-    pub(super) fn job_of(&self, node: &NodeInner, headers: &CallHeaders) -> Option<CurrentJob> {
+    pub(super) fn work_of(&self, node: &NodeInner, headers: &CallHeaders) -> Option<CurrentWork> {
         let mut cause = headers.cause.clone()?;
-        let entry = node.jobs.scheduler.catalog.get(self.message.name);
+        let entry = node.scheduling.scheduler.catalog.get(self.message.name);
         let is_saga = entry.is_ok_and(|entry| matches!(entry.handler, Handler::Saga(_)));
         if !is_saga {
-            let called_ms = headers.job_since.unwrap_or_else(|| node.context.host.wall_ms());
+            let called_ms = headers.work_since.unwrap_or_else(|| node.context.host.wall_ms());
             cause = cause.for_handler(called_ms);
         }
-        Some(CurrentJob::of_cause(&*node.context.journal, Cause::of_remote_job(cause)))
+        Some(CurrentWork::of_cause(&*node.context.journal, Cause::of_remote_work(cause)))
     }
 
     /// Fails with `upgrade-pending` unless this release can answer a caller that uses this `version` of the message.
@@ -186,11 +186,17 @@ impl ExportedMessage {
         context: Context,
         headers: &CallHeaders,
     ) -> CallAnswer {
-        // If the call comes from a subscriber, a send or a saga step, the caller retries it. `CallSite::Attempt` says
+        // If the call comes from a subscriber, a job or a saga step, the caller retries it. `CallSite::Attempt` says
         // so to any resilience policy (retries, circuit breaker) that the handler uses. Just as for local work, the
         // policy then does not retry on its own, and may ask to postpone the caller's next attempt.
-        let handler =
-            || node.jobs.scheduler.catalog.get(self.message.name).ok().map(|entry| &entry.handler);
+        let handler = || {
+            node.scheduling
+                .scheduler
+                .catalog
+                .get(self.message.name)
+                .ok()
+                .map(|entry| &entry.handler)
+        };
         let is_attempt = headers.is_background()
             && !matches!(handler(), Some(Handler::Durable | Handler::Saga(_)));
         let site = if is_attempt { CallSite::Attempt } else { CallSite::Other };

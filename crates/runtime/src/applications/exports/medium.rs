@@ -81,7 +81,7 @@ impl Medium {
         let permit = server.in_flight.clone().try_acquire_owned().map_err(|_| overloaded())?;
         // A shutdown waits for each request that holds an `awaited` permit. Take no such permit for an importer's long
         // poll or for a saga, since another node can answer those requests.
-        let entry = node.jobs.scheduler.catalog.get(&request.name);
+        let entry = node.scheduling.scheduler.catalog.get(&request.name);
         let is_saga = entry.is_ok_and(|entry| matches!(entry.handler, Handler::Saga(_)));
         let delays_shutdown = !is_saga && request.name != page::NAME;
         let awaited = delays_shutdown.then(|| server.awaited.clone().try_acquire_owned());
@@ -126,7 +126,7 @@ impl Medium {
     }
 }
 
-/// True if the caller will repeat `request` when told that its saga is still running. Sends and saga steps, which have
+/// True if the caller will repeat `request` when told that its saga is still running. Jobs and saga steps, which have
 /// the header `JOB_SINCE`, always do so. A direct call does so if it has the header `BRIEF`, with either value.
 fn caller_asks_again(request: &CallRequest) -> bool {
     request.headers.get(header::JOB_SINCE).is_some() || request.headers.get(header::BRIEF).is_some()

@@ -1,4 +1,4 @@
-//! Asks the other nodes of this application about a job whose handler takes no `Tx`, and answers their questions.
+//! Asks the other nodes of this application about a work item whose handler takes no `Tx`, and answers their questions.
 //!
 //! A caller repeats its request while a slow handler runs, and each request may reach another node. That node must not
 //! begin the handler again, so it first asks the others. A node that does not answer counts as lost. If that node is
@@ -20,7 +20,7 @@ use crate::base::context::NodeContext;
 use crate::calls::answer::CallAnswer;
 use crate::command::forward::question::PeerQuestion;
 
-/// The name of the question. Its body is the key of the job.
+/// The name of the question. Its body is the key of the work item.
 pub(crate) const QUESTION: &str = "running-job";
 
 /// A node that takes longer to answer counts as lost.
@@ -29,7 +29,7 @@ const WAIT: Duration = Duration::from_secs(2);
 /// The most bytes of a failure's text that are passed to another node.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// What the other nodes know about a job.
+/// What the other nodes know about a work item.
 pub(super) enum Elsewhere {
     /// A node runs the handler, or is about to.
     Running,
@@ -40,7 +40,7 @@ pub(super) enum Elsewhere {
 
 /// The answer of one node.
 #[derive(Clone, PartialEq, Message)]
-struct JobState {
+struct NodeAnswer {
     #[prost(bool, tag = "1")]
     is_running: bool,
     /// The fault code of a failure that the caller has missed. The node reports each failure once.
@@ -50,7 +50,7 @@ struct JobState {
     text: String,
 }
 
-/// Asks the other reachable members about the job with `key`.
+/// Asks the other reachable members about the work item with `key`.
 pub(super) async fn ask(node: &NodeContext, key: &str) -> Elsewhere {
     let Some(peers) = node.peers.as_deref() else { return Elsewhere::Nothing };
     let body = Bytes::copy_from_slice(key.as_bytes());
@@ -65,7 +65,7 @@ pub(super) async fn ask(node: &NodeContext, key: &str) -> Elsewhere {
             PeerQuestion { name, body: body.clone(), bytes_max: 2 * TEXT_BYTES_MAX, wait: WAIT };
         questions.push(async move {
             let answer = timeout(&*node.host, WAIT, question.send(peers, &member.name)).await;
-            JobState::decode(answer.ok()?.ok()?).ok()
+            NodeAnswer::decode(answer.ok()?.ok()?).ok()
         });
     }
 
@@ -86,10 +86,11 @@ pub(super) async fn ask(node: &NodeContext, key: &str) -> Elsewhere {
     found
 }
 
-/// Answers the question about the job with `key`.
+/// Answers the question about the work item with `key`.
 pub(super) fn answer(server: &ExportServer, key: &[u8]) -> Bytes {
     let key = String::from_utf8_lossy(key);
-    let mut state = JobState { is_running: server.running.contains(&key), ..JobState::default() };
+    let mut state =
+        NodeAnswer { is_running: server.running.contains(&key), ..NodeAnswer::default() };
     // A postponed attempt does not count towards the caller's limit of attempts, so the caller need not learn of it.
     if !state.is_running
         && let Some(failure) = server.running.take_failure(&key)

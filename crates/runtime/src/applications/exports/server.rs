@@ -30,7 +30,7 @@ use super::audience::Audience;
 use super::medium::Medium;
 use super::name_claim::NameClaim;
 use super::other_nodes;
-use super::running_jobs::RunningJobs;
+use super::running_handlers::RunningHandlers;
 use crate::applications::Export;
 use crate::applications::shards::OwnShard;
 use crate::base::race::unless;
@@ -65,7 +65,7 @@ pub(crate) struct ExportServer {
     pub(super) in_flight: Arc<Semaphore>,
     /// Each request that a shutdown must wait for holds one permit.
     pub(super) awaited: Arc<Semaphore>,
-    pub(super) running: RunningJobs,
+    pub(super) running: RunningHandlers,
     /// A pointer to [`other_nodes::answer`], so that the linker leaves that code out of a program without exports.
     pub(crate) answer_peer: fn(&Self, &[u8]) -> Bytes,
     /// [`SET`] once new requests are refused.
@@ -91,7 +91,7 @@ impl ExportServer {
             transports,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             awaited: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
-            running: RunningJobs::default(),
+            running: RunningHandlers::default(),
             answer_peer: other_nodes::answer,
             draining: Watermark::default(),
             stopped: Watermark::default(),
@@ -136,14 +136,14 @@ impl ExportServer {
         for transport in &self.transports {
             let (tried_tx, tried_rx) = oneshot::channel();
             let medium = Arc::new(self.medium_of(&**transport, node));
-            let scheduler = node.jobs.scheduler.clone();
+            let scheduler = node.scheduling.scheduler.clone();
             let serving_loop = keep_serving(transport.clone(), medium, scheduler, tried_tx);
             serving_loops.push(serving_loop);
             first_attempts.push(tried_rx);
         }
 
         let stop = StopOnDrop(self.clone());
-        let scheduler = node.jobs.scheduler.clone();
+        let scheduler = node.scheduling.scheduler.clone();
         let task = async move {
             // Do not serve a restored journal until an operator resumes it. It may be a test copy, which must not take
             // requests away from the production nodes.
@@ -156,7 +156,7 @@ impl ExportServer {
         let task = host.spawn("exports", Box::pin(task));
 
         // Skip the wait if the journal was restored and awaits `resume`: no transport is tried until then.
-        if check_resumed(&node.jobs.scheduler).await.is_ok() {
+        if check_resumed(&node.scheduling.scheduler).await.is_ok() {
             let _ = timeout(&**host, START_WAIT, join_all(first_attempts)).await;
         }
         task
@@ -166,7 +166,8 @@ impl ExportServer {
     fn medium_of(&self, transport: &dyn CallTransport, node: &Arc<NodeInner>) -> Medium {
         let name = Some(transport.identity());
         let mut audiences = self.audiences.iter().filter(|audience| audience.medium == name);
-        let needs_claim = audiences.any(|audience| audience.needs_one_journal(&node.jobs.calls));
+        let needs_claim =
+            audiences.any(|audience| audience.needs_one_journal(&node.scheduling.calls));
         let claim = needs_claim.then(|| NameClaim::new(&*node.context.journal));
         Medium { node: Arc::downgrade(node), name, claim }
     }

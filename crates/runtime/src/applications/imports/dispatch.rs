@@ -3,8 +3,8 @@
 //!
 //! An [`ImportDispatch`] is registered in place of a handler. It runs the edge layers (middleware around the whole
 //! call) and encodes the message. [`Callee`] then adds the headers, such as the idempotency key of a command, and sends
-//! the request. Sends and saga steps of an imported command do not pass through here, since they are
-//! [jobs](crate::calls::JobCall).
+//! the request. Jobs and saga steps of an imported command do not pass through here, since they are
+//! [work items](crate::calls::WorkCall).
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use crate::calls::{Calls, ImportRecord, Link, Repeat, request, saga_polls};
 use crate::command::admission::{Rehashed, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload, rehash};
-use crate::command::jobs::{CauseOfJob, CurrentJob, RemoteCause};
+use crate::command::jobs::{CauseOfWork, CurrentWork, RemoteCause};
 use crate::sagas::step_slots;
 
-/// If a subscriber, a send or a saga step makes a direct call and finds the callee down, its next attempt is postponed
+/// If a subscriber, a job or a saga step makes a direct call and finds the callee down, its next attempt is postponed
 /// by this long.
 const POSTPONEMENT: Duration = Duration::from_secs(5);
 
@@ -205,9 +205,9 @@ impl Callee {
             };
 
             let within = link.patience(context.deadline.unwrap_or(node.limits.deadline));
-            let calling_job = CurrentJob::of_call(&*node.journal, context);
-            let answer = match calling_job {
-                // The query comes from a subscriber, a send or a step. Such a call normally carries a *cause* for the
+            let calling_work = CurrentWork::of_call(&*node.journal, context);
+            let answer = match calling_work {
+                // The query comes from a subscriber, a job or a step. Such a call normally carries a *cause* for the
                 // sagas that it begins (see `send_with_cause`), but a query begins none. Send an empty cause anyway. It
                 // tells the callee that this application may store the text of a fault, so that the callee can withhold
                 // a text that may quote personal data.
@@ -215,8 +215,8 @@ impl Callee {
                     request::set_cause(&mut request, &RemoteCause::default());
                     self.send(request, repeat, within).await
                 }
-                Some(job) => {
-                    let sent = self.send_with_cause(&job, request, within).await;
+                Some(work) => {
+                    let sent = self.send_with_cause(&work, request, within).await;
                     sent.unwrap_or_else(CallAnswer::from)
                 }
                 None => self.send(request, repeat, within).await,
@@ -226,7 +226,7 @@ impl Callee {
     }
 
     /// Converts `answer` into a `StepResult`. Also notes, in thread-local state of the calling code, whether the call
-    /// has had side effects, and whether the calling subscriber, send or step must be postponed.
+    /// has had side effects, and whether the calling subscriber, job or step must be postponed.
     fn conclude(&self, answer: CallAnswer, repeat: Repeat) -> StepResult {
         let link = &self.link;
         let result = match answer.said {
@@ -268,36 +268,37 @@ impl Callee {
         result
     }
 
-    /// Sends a command on behalf of `job` (a subscriber's delivery, a send or a step), together with the job's *cause*:
-    /// the event or command that has led to the job. A saga that the command begins in the callee gets the events since
-    /// that cause.
+    /// Sends a command on behalf of `work` (a subscriber's delivery, a job or a step), together with the work item's
+    /// *cause*: the event or command that has led to the item. A saga that the command begins in the callee gets the
+    /// events since that cause.
     async fn send_with_cause(
         &self,
-        job: &CurrentJob,
+        work: &CurrentWork,
         mut request: CallRequest,
         within: Duration,
     ) -> Result<CallAnswer, Fault> {
         let commands = &self.calls.commands;
         let node = &commands.node;
-        let mut cause = job.cause(&*node.journal, &request.name, commands.ids.unrecorded()).await?;
-        // If the chain of jobs since the cause already includes this command, the chain is repeating itself. Begin a
-        // new *round*, so that its sagas do not get the events that earlier sagas of the chain have received.
+        let mut cause =
+            work.cause(&*node.journal, &request.name, commands.ids.unrecorded()).await?;
+        // If the chain of work items since the cause already includes this command, the chain is repeating itself.
+        // Begin a new *round*, so that its sagas do not get the events that earlier sagas of the chain have received.
         if !cause.add(&request.name) {
             cause.begin_again(None);
         }
         let now_ms = node.host.wall_ms();
         let cause =
-            CauseOfJob { cause, began_ms: now_ms, recorded_ms: now_ms, ..CauseOfJob::default() };
+            CauseOfWork { cause, began_ms: now_ms, recorded_ms: now_ms, ..CauseOfWork::default() };
         let cause = cause.to_remote(&*node.journal).await?;
         request::set_cause(&mut request, &cause);
 
         let answer = self.send(request, Repeat::Command, within).await;
 
-        // Two successive sagas of a chain must not receive the same event. Make any later saga that `job` begins skip
+        // Two successive sagas of a chain must not receive the same event. Make any later saga that `work` begins skip
         // the events that the callee's sagas have received.
         let since_ms = cause.since_ms.unwrap_or(now_ms);
         let answered_ms = node.host.wall_ms();
-        job.change_cause(|cause| cause.skip_remote(&answer.got, since_ms, answered_ms));
+        work.change_cause(|cause| cause.skip_remote(&answer.got, since_ms, answered_ms));
         Ok(answer)
     }
 

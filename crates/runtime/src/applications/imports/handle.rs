@@ -132,7 +132,7 @@ impl ImportHandle {
         if !node.program.inventory.shards.contains_key(&self.application) {
             return Err(fault);
         }
-        let calls = node.jobs.calls.clone();
+        let calls = node.scheduling.calls.clone();
         let mut shards = node.applications.imports.clone();
         shards.retain(|import| *import.link.import() == self.application);
         drop(node);
@@ -176,7 +176,7 @@ impl ImportHandle {
     /// Moves a module and its data into an application of its own. This release must have replaced the module by this
     /// import, and the new application must not be running yet.
     ///
-    /// It makes a backup from which the new application is restored. The sagas and sends that move are ended here, and
+    /// It makes a backup from which the new application is restored. The sagas and jobs that move are ended here, and
     /// continue there. They are the ones that this program can neither run locally nor pass on to an import, and the
     /// sends whose names begin with one of `send_prefixes`. After a failure, call it again.
     ///
@@ -233,7 +233,7 @@ impl ImportHandle {
             );
             return Err(Fault::new(FaultCode::NotFound, message).of_call());
         };
-        Ok((import.clone(), node.jobs.calls.clone()))
+        Ok((import.clone(), node.scheduling.calls.clone()))
     }
 }
 

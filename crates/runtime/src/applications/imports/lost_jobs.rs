@@ -105,7 +105,7 @@ impl Loss<'_> {
         job.step = receipt.step;
         job.is_compensation = receipt.is_compensation;
         if receipt.step.is_some() {
-            job.saga = Some(SagaName::of_job(&receipt.name));
+            job.saga = Some(SagaName::named(&receipt.name));
         } else {
             job.send = Some(receipt.name);
         }

@@ -80,8 +80,8 @@ async fn compare(
     *awaits_first_answer |= ImportRecord::has_never_answered(&*node.journal, application).await?;
     let (_, record) = ImportRecord::bound(link, calls).await?;
     // A backup number of zero marks an interrupted `imports hand-over`: the backup was made, but its number was not
-    // recorded. The callee was restored from it all the same. The module's jobs are then still open here, and must be
-    // ended.
+    // recorded. The callee was restored from it all the same. The module's work items are then still open here, and
+    // must be ended.
     let move_was_interrupted =
         record.hand_over.as_ref().is_some_and(|hand_over| hand_over.backup == Some(0));
     if *awaits_first_answer && move_was_interrupted {

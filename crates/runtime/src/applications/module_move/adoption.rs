@@ -1,16 +1,16 @@
-//! Hands the jobs of a moved module to the running program when an operator runs `resume`. That carries the move
+//! Hands the work items of a moved module to the running program when an operator runs `resume`. That carries the move
 //! through, or undoes it.
 //!
 //! A move takes a module out of its program (the *monolith*) into a new application, which is restored from a backup of
-//! the monolith. Before that backup, the module's open jobs (sagas and sends) are *marked*, which stops them from
+//! the monolith. Before that backup, the module's open items (sagas and jobs) are *marked*, which stops them from
 //! running. After the backup, its number is recorded in the monolith's journal. A move is *complete* in a journal that
 //! has this number, and *incomplete* in one that lacks it.
 //!
 //! The restored journal always has an incomplete move, since the backup was made before its number was recorded. What
 //! `resume` does with an incomplete move depends on which program runs on the journal:
 //!
-//! - The new application unmarks the marked jobs so that they run. It ends its copies of the monolith's other jobs.
-//! - The monolith, in a release that has the module again, unmarks the marked jobs and keeps all others.
+//! - The new application unmarks the marked items so that they run. It ends its copies of the monolith's other items.
+//! - The monolith, in a release that has the module again, unmarks the marked items and keeps all others.
 //!
 //! Either way, the record of the move is then removed.
 
@@ -18,8 +18,8 @@ use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::{Fault, FaultCode};
 
-use super::jobs::{OpenJob, OpenJobs};
-use super::move_out::end_marked_jobs;
+use super::move_out::end_marked_items;
+use super::open_items::{OpenItem, OpenItems};
 use super::{commands_left_in, is_new_program};
 use crate::calls::{Calls, HandOverRecord, ImportRecord, origin, request};
 use crate::maintenance::rehearsal::rehearse_again;
@@ -35,8 +35,8 @@ enum Program {
     NewApplication,
 }
 
-/// For each incomplete move, unmarks the marked jobs so that the running program takes them over. `resume` calls this
-/// before it lets any job run.
+/// For each incomplete move, unmarks the marked work items so that the running program takes them over. `resume` calls
+/// this before it lets any item run.
 pub(crate) fn adopt(calls: &Calls) -> BoxFuture<'_, Result<(), Fault>> {
     Box::pin(async move {
         let mut conflicts = Conflicts::default();
@@ -57,15 +57,15 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
     for ScannedRecord { name: application, offset, record } in imports {
         let Some(hand_over) = record.hand_over else { continue };
         // This program imports the module, so it is the monolith after the move, and adopts nothing. If the move is
-        // complete, the marked jobs belong to the new application, so end those that are left here. But not while
-        // another move is incomplete: a mark does not name its move, so the jobs of that move would end too.
+        // complete, the marked work items belong to the new application, so end those that are left here. But not while
+        // another move is incomplete: a mark does not name its move, so the items of that move would end too.
         if calls.links.get(&application).is_ok() {
             if hand_over.backup.is_some() && !any_move_is_incomplete {
-                end_marked_jobs(calls, &application).await?;
+                end_marked_items(calls, &application).await?;
             }
             continue;
         }
-        // Only an incomplete move has jobs to adopt.
+        // Only an incomplete move has work items to adopt.
         if hand_over.backup.is_some() {
             continue;
         }
@@ -77,25 +77,25 @@ async fn try_adopt(calls: &Calls) -> Result<(), Fault> {
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
 
-        let jobs = OpenJobs::read(scheduler).await?;
+        let items = OpenItems::read(scheduler).await?;
         let own_incarnation = journal.incarnation();
         if is_new && !Failpoint::JobOnBothSides.is_active() {
-            // End the jobs that stay in the monolith. Keep the marked ones, and those with this journal's incarnation:
-            // they began after the restore, or were adopted by an earlier try.
+            // End the work items that stay in the monolith. Keep the marked ones, and those with this journal's
+            // incarnation: they began after the restore, or were adopted by an earlier try.
             let runs_in_monolith =
-                |job: &OpenJob| ![HANDED_OVER, own_incarnation].contains(&job.incarnation);
-            jobs.change(scheduler, &runs_in_monolith, Move::End("the former application")).await?;
+                |item: &OpenItem| ![HANDED_OVER, own_incarnation].contains(&item.incarnation);
+            items.change(scheduler, &runs_in_monolith, Move::End("the former application")).await?;
         }
         let unmark = Move::Mark(own_incarnation, &application);
-        jobs.change(scheduler, &OpenJob::is_marked, unmark).await?;
+        items.change(scheduler, &OpenItem::is_marked, unmark).await?;
 
         // The record is removed last, so that an interrupted adoption is repeated.
         let mut writes = ImportRecord::removal(&application, offset);
         if is_new {
-            // A job that calls an import gets an idempotency key derived from that import's secret. If the backup lacks
-            // the import, its secret is drawn at random after the restore. A second restore of the same backup would
-            // draw another, so the job would get another key and run twice. So for each import that has never answered,
-            // derive the secret from one that is in the backup.
+            // A work item that calls an import gets an idempotency key derived from that import's secret. If the backup
+            // lacks the import, its secret is drawn at random after the restore. A second restore of the same backup
+            // would draw another, so the item would get another key and run twice. So for each import that has never
+            // answered, derive the secret from one that is in the backup.
             for link in &calls.links.0 {
                 let (offset, mut import) = ImportRecord::of(link, commands).await?;
                 if import.incarnation.is_none() {

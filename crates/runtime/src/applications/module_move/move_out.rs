@@ -1,8 +1,8 @@
-//! Runs `imports hand-over` in the *monolith*, the application that a module leaves. It marks the module's open jobs
-//! (sagas and sends), makes a backup for the new application, and ends the marked jobs.
+//! Runs `imports hand-over` in the *monolith*, the application that a module leaves. It marks the module's open work
+//! items (sagas and jobs), makes a backup for the new application, and ends the marked items.
 //!
-//! The order of these steps lets each job run on exactly one side. A marked job does not run, so the backup has the
-//! job's last state. The monolith ends its copy of the job only after the backup is recorded. The command may be
+//! The order of these steps lets each item run on exactly one side. A marked item does not run, so the backup has the
+//! item's last state. The monolith ends its copy of the item only after the backup is recorded. The command may be
 //! interrupted after any step, and can then be repeated.
 
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use catga_host::BoxFuture;
 use catga_journal::Journal;
 use catga_vocabulary::{Fault, FaultCode};
 
-use super::jobs::{OpenJob, OpenJobs};
+use super::open_items::{OpenItem, OpenItems};
 use super::{HandedOver, backup_name, moving_aggregates};
 use crate::calls::{Calls, HandOverRecord, ImportRecord, Link};
 use crate::command::catalog::{Catalog, Handler};
@@ -25,8 +25,8 @@ use crate::{BackupError, Backups};
 /// Moves a module to the application that `link` leads to (the *callee*), through a backup that is written to
 /// `destination`.
 ///
-/// The jobs that move are those that this application can neither run locally nor pass on to an import, and the sends
-/// whose names begin with one of `send_prefixes`.
+/// The work items that move are those that this application can neither run locally nor pass on to an import, and the
+/// jobs whose names begin with one of `send_prefixes`.
 pub(crate) fn move_out<'a>(
     calls: &'a Calls,
     link: &'a Link,
@@ -48,7 +48,7 @@ pub(crate) fn move_out<'a>(
         if let Some(number) = record.hand_over.as_ref().and_then(|hand_over| hand_over.backup) {
             // An earlier `imports hand-over` has already recorded its backup. Repeat its last step in case it was
             // interrupted, and then refuse.
-            end_marked_jobs(calls, application).await?;
+            end_marked_items(calls, application).await?;
             let backup = backup_name(number);
             return Err(refused(format!(
                 "the module was handed over to `{application}` before, in {backup}"
@@ -61,10 +61,10 @@ pub(crate) fn move_out<'a>(
         }
         check_release(calls, link).await?;
 
-        let jobs = OpenJobs::read(scheduler).await?;
-        let moves = |job: &OpenJob| job.is_foreign(scheduler) || job.has_name_in(send_prefixes);
-        jobs.check_children(scheduler).await?;
-        jobs.change(scheduler, &moves, Move::Mark(HANDED_OVER, application)).await?;
+        let items = OpenItems::read(scheduler).await?;
+        let moves = |item: &OpenItem| item.is_foreign(scheduler) || item.has_name_in(send_prefixes);
+        items.check_children(scheduler).await?;
+        items.change(scheduler, &moves, Move::Mark(HANDED_OVER, application)).await?;
 
         // The move is recorded before the backup, so that the new application finds the record in its journal.
         let hand_over = record_of_move(journal, &calls.catalog, application);
@@ -87,13 +87,13 @@ pub(crate) fn move_out<'a>(
         commands.request_writes(record.writes(link, Some(offset))).await?;
 
         // The list is read again, since the earlier one does not show the marks.
-        let jobs = OpenJobs::read(scheduler).await?;
+        let items = OpenItems::read(scheduler).await?;
         let (sagas, sends) =
-            jobs.change(scheduler, &OpenJob::is_marked, Move::End(application)).await?;
+            items.change(scheduler, &OpenItem::is_marked, Move::End(application)).await?;
         rehearse_again(scheduler).await;
         tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
 
-        let named_sends_left = jobs.named_sends_to(scheduler, application);
+        let named_sends_left = items.named_sends_to(scheduler, application);
         Ok(HandedOver { backup, sagas, sends, named_sends_left })
     })
 }
@@ -105,7 +105,7 @@ async fn check_release(calls: &Calls, link: &Link) -> Result<(), BackupError> {
     check_read_events(calls, link).await
 }
 
-/// Creates the record of a move to `application` whose jobs have just been marked.
+/// Creates the record of a move to `application` whose work items have just been marked.
 ///
 /// The record lists the commands that move and those that stay. A node later compares its own commands with these lists
 /// to find out whether it is the monolith or the new application.
@@ -127,22 +127,22 @@ fn record_of_move(journal: &dyn Journal, catalog: &Catalog, application: &str) -
     hand_over
 }
 
-/// Makes the operator choose which named sends move, since the new application cannot replace or remove those that
+/// Makes the operator choose which named jobs move, since the new application cannot replace or remove those that
 /// stay.
 ///
-/// The choice is needed only if a pending send of one of the module's commands has a name. The check then fails if
-/// `prefixes` is empty, or if one of them matches no send.
+/// The choice is needed only if a pending job of one of the module's commands has a name. The check then fails if
+/// `prefixes` is empty, or if one of them matches no job.
 pub(crate) async fn check_named_sends(
     calls: &Calls,
     link: &Link,
     prefixes: &[&str],
 ) -> Result<(), BackupError> {
     let (_, record) = ImportRecord::of(link, &calls.commands).await?;
-    let jobs = OpenJobs::read(&calls.scheduler).await?;
-    let left = jobs.named_sends_to(&calls.scheduler, &link.application);
+    let items = OpenItems::read(&calls.scheduler).await?;
+    let left = items.named_sends_to(&calls.scheduler, &link.application);
 
     let has_chosen =
-        !prefixes.is_empty() && prefixes.iter().all(|prefix| jobs.has_name_with(prefix));
+        !prefixes.is_empty() && prefixes.iter().all(|prefix| items.has_name_with(prefix));
     // Skip the check if a move has already begun, since the choice was made then. Also skip it if the callee has
     // already answered: `move_out` then refuses with a clearer message.
     let is_too_late = record.hand_over.is_some() || record.incarnation.is_some();
@@ -156,23 +156,23 @@ pub(crate) async fn check_named_sends(
     )))
 }
 
-/// Ends the jobs that an interrupted move has left marked. Called once the callee of `link` has answered, and has
+/// Ends the work items that an interrupted move has left marked. Called once the callee of `link` has answered, and has
 /// turned out to be restored from the backup of that move.
 pub(crate) async fn finish_interrupted(calls: &Calls, link: &Link) -> Result<(), Fault> {
     for other in &calls.links.0 {
-        // End nothing while any imported application has never answered. Some marked jobs may be waiting to move there,
-        // and a mark does not say which module its job belongs to.
+        // End nothing while any imported application has never answered. Some marked work items may be waiting to move
+        // there, and a mark does not say which module its item belongs to.
         if ImportRecord::has_never_answered(calls.journal(), &other.application).await? {
             return Ok(());
         }
     }
-    end_marked_jobs(calls, &link.application).await
+    end_marked_items(calls, &link.application).await
 }
 
-/// Ends every job that is still marked, without compensation, since the job continues in `application`.
-pub(super) async fn end_marked_jobs(calls: &Calls, application: &str) -> Result<(), Fault> {
-    let jobs = OpenJobs::read(&calls.scheduler).await?;
-    jobs.change(&calls.scheduler, &OpenJob::is_marked, Move::End(application)).await?;
+/// Ends every work item that is still marked, without compensation, since the item continues in `application`.
+pub(super) async fn end_marked_items(calls: &Calls, application: &str) -> Result<(), Fault> {
+    let items = OpenItems::read(&calls.scheduler).await?;
+    items.change(&calls.scheduler, &OpenItem::is_marked, Move::End(application)).await?;
     rehearse_again(&calls.scheduler).await;
     Ok(())
 }
@@ -198,7 +198,7 @@ async fn check_members(calls: &Calls) -> Result<(), BackupError> {
     Ok(())
 }
 
-/// Fails if another import may have replaced a module too. The jobs of the two modules could not be told apart.
+/// Fails if another import may have replaced a module too. The work items of the two modules could not be told apart.
 async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupError> {
     // An earlier release may have handed a module over through an import that this release has renamed or removed.
     // Refuse while that new application has not answered yet.

@@ -5,7 +5,7 @@
 //! move is *incomplete* in any journal that lacks the number, including one that was just restored from that backup.
 //!
 //! Commands and subscribers run as soon as a node has started, and do not wait for the operator's `resume`. So these
-//! checks cannot be left to the [adoption](super::adoption) of the moved jobs, which runs only at `resume`.
+//! checks cannot be left to the [adoption](super::adoption) of the moved work items, which runs only at `resume`.
 
 use catga_journal::Journal;
 use catga_vocabulary::{Fault, FaultCode};

@@ -37,7 +37,7 @@ struct KeyedMessage {
 /// - A direct call passes the edge layers on the shard of its key. A slow call passes them several times.
 /// - A retry with an idempotency key may go through any shard, but a retry by `.id(…)` must go through the same one.
 ///   Catga does not notice an idempotency key that is reused for a message of another shard.
-/// - The `.concurrency` of jobs does not wait for sagas on other shards to end.
+/// - The `.concurrency` of work items does not wait for sagas on other shards to end.
 /// - Only a stream's own shard serves its events, also over HTTP.
 ///
 /// # Personal data

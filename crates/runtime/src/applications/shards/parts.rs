@@ -50,7 +50,7 @@ pub(super) enum Kind {
     /// Also a singleton, which runs under the lease of its name.
     Lease,
     Tag,
-    /// The names and limits of the sends of one command.
+    /// The names and limits of the jobs of one command.
     Send,
     /// Ids that are not drawn for their shard. There is one such part, with an empty name.
     Id,
@@ -130,8 +130,8 @@ impl Shards {
         self.declare(Kind::Tag, StreamName::new(name, "").category(), sharded)
     }
 
-    /// Declares that the name and the `concurrency` of a send of `C` apply only within the shard that sends it. So the
-    /// commands that send and `unsend` one name must have the same key. Other sends need no declaration.
+    /// Declares that the name and the `concurrency` of a job of `C` apply only within the shard that sends it. So the
+    /// commands that send and `unsend` one name must have the same key. Other jobs need no declaration.
     pub fn sends<C: Command>(self) -> Self {
         self.declare(Kind::Send, C::NAME, Sharded::PerShard)
     }

@@ -12,7 +12,7 @@ use catga_calls::{Headers, header};
 use catga_vocabulary::{Context, Fault, payload_hash};
 use prost::Message;
 
-use super::passed_job;
+use super::passed_work;
 use crate::command::admission::PayloadHashes;
 
 /// The value of the header `PASSED`. The fields are a stable format, since shards of different releases exchange them.
@@ -80,10 +80,10 @@ pub(crate) fn read_route(caller: &str, headers: &Headers, context: &mut Context)
 
 /// Copies the key and the grants from the `headers` of another shard's request into `context`.
 pub(crate) fn read(headers: &Headers, context: &mut Context) -> Result<(), Fault> {
-    // A send or a saga step has a key of its own and no grants, so there is nothing to copy. Only mark it, so that it
+    // A job or a saga step has a key of its own and no grants, so there is nothing to copy. Only mark it, so that it
     // skips the edge layers (middleware such as authorization).
     if headers.get(header::JOB_SINCE).is_some() {
-        passed_job::mark(context);
+        passed_work::mark(context);
         return Ok(());
     }
 

@@ -68,8 +68,8 @@ impl Node {
             principal: caller.principal.as_deref().map(Into::into),
             tenant: caller.tenant.as_deref().map(Into::into),
         };
-        let calls = &self.0.jobs.calls;
-        match (find_here(&self.0.jobs.sagas, &wanted).await, &self.0.applications.shard) {
+        let calls = &self.0.scheduling.calls;
+        match (find_here(&self.0.scheduling.sagas, &wanted).await, &self.0.applications.shard) {
             (Err(fault), Some(shard))
                 if fault.code() == FaultCode::NotFound && calls.catalog.is_sharded(command) =>
             {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | the event of a subscriber or an outbox, or the message of an inbox | `subscriber:NAME:POSITION.INDEX` |
 //! | the effect of a table | `table:NAME:POSITION.INDEX` |
-//! | a send | `send:NAME` |
+//! | a job | `send:NAME` |
 //!
 //! A name may contain colons. A position has none, so the last colon ends the name.
 
@@ -19,7 +19,7 @@ use crate::base::history_cursor::HistoryCursor;
 pub(crate) enum LetterId<'a> {
     Subscriber(EventId<'a>),
     Table(EventId<'a>),
-    /// The name of the send.
+    /// The name of the job.
     Send(&'a str),
 }
 

@@ -13,13 +13,13 @@ pub struct Letter {
     pub id: String,
     /// The kind of work that has failed.
     pub kind: LetterKind,
-    /// The name of the subscriber, the bridge or the table. For a send, it is the name of its command.
+    /// The name of the subscriber, the bridge or the table. For a job, it is the name of its command.
     pub source: String,
     /// The name of the event or the command that has failed.
     pub message: String,
-    /// The stream of the event; `None` for a send.
+    /// The stream of the event; `None` for a job.
     pub stream: Option<StreamName>,
-    /// The position of the event's effect; `None` for a send.
+    /// The position of the event's effect; `None` for a job.
     pub position: Option<Position>,
     /// The index of the event within that effect, from 0.
     pub index: u32,
@@ -31,9 +31,9 @@ pub struct Letter {
     pub at: Option<Timestamp>,
     /// The number of later events that wait behind it. For a table, it counts effects.
     pub waiting: usize,
-    /// Changes when it fails again, and when another dead send takes its name.
+    /// Changes when it fails again, and when another dead job takes its name.
     pub version: u64,
-    /// True if an attempt may be running, because of a retry or an outage. A retried send is no longer a dead letter.
+    /// True if an attempt may be running, because of a retry or an outage. A retried job is no longer a dead letter.
     pub running: bool,
     /// True from the request for a retry until it has used all its attempts. The attempts of an outage do not count.
     pub retrying: bool,

@@ -1,4 +1,4 @@
-//! The stored form of [`RetryHints`]: an optional field beside the text of the last error, for example in a send's
+//! The stored form of [`RetryHints`]: an optional field beside the text of the last error, for example in a job's
 //! record.
 //!
 //! If a stored record lacks that field, the hints are parsed from the text instead.

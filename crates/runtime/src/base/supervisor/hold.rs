@@ -1,15 +1,15 @@
-//! Lets an operator start a node with all its jobs on hold.
+//! Lets an operator start a node with all its work items on hold.
 //!
-//! A job may keep a node from running, for example by using up its memory. With `CATGA_HOLD_JOBS=true`, the node begins
-//! no attempt of any job, so that the operator can reach the node and repair the job. The hold lasts until the process
-//! ends.
+//! An item may keep a node from running, for example by using up its memory. With `CATGA_HOLD_JOBS=true`, the node
+//! begins no attempt of any item, so that the operator can reach the node and repair the item. The hold lasts until the
+//! process ends.
 
 use catga_host::Environment;
 
 use crate::{Finding, FindingCode, StartFault};
 
-/// Every program reads this variable, even one that loads no configuration, so that an operator can put the jobs on
-/// hold without a new release.
+/// Every program reads this variable, even one that loads no configuration, so that an operator can put the work items
+/// on hold without a new release.
 const VARIABLE: &str = "CATGA_HOLD_JOBS";
 
 /// True if the environment asks for the hold.

@@ -11,7 +11,7 @@ pub(crate) enum WorkKind {
     Send,
     Schedule,
     Saga,
-    /// A task of the node itself, such as the one that finds due sends.
+    /// A task of the node itself, such as the one that finds due jobs.
     Task,
 }
 
@@ -33,7 +33,7 @@ impl WorkKind {
 
     /// True for the kinds that do not run if an operator starts the node with `CATGA_HOLD_JOBS=true`. Tables and
     /// projections keep folding, since commands and queries wait for them.
-    pub(super) fn is_job(self) -> bool {
+    pub(super) fn can_be_held(self) -> bool {
         !matches!(self, Self::Table | Self::Projection)
     }
 }

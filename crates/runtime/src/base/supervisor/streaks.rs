@@ -1,14 +1,14 @@
-//! Reports a send or a saga's step whose attempts have all been unsuccessful for some time.
+//! Reports a job or a saga's step whose attempts have all been unsuccessful for some time.
 //!
-//! A *streak* counts the attempts since the last success. It covers all sends of one command type, or the same step in
-//! all sagas of one type. Each send and step also records its own failures, but those records miss two cases:
+//! A *streak* counts the attempts since the last success. It covers all jobs of one command type, or the same step in
+//! all sagas of one type. Each job and step also records its own failures, but those records miss two cases:
 //!
-//! - Each single send or step ends before it has failed often. For example, the send is replaced by a newer one, or the
+//! - Each single job or step ends before it has failed often. For example, the job is replaced by a newer one, or the
 //!   step reaches the time limit set with `within`.
-//! - A send or step is postponed again and again, which does not count as a failure.
+//! - A job or step is postponed again and again, which does not count as a failure.
 //!
-//! If the program gives its sends names, each name also has a streak of its own. So a send that always fails is
-//! reported even if the command's other sends succeed.
+//! If the program gives its jobs names, each name also has a streak of its own. So a job that always fails is
+//! reported even if the command's other jobs succeed.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -33,17 +33,17 @@ const SHOWN_FOR: Duration = Duration::from_mins(15);
 /// streak.
 const KEPT_FOR: Duration = Duration::from_hours(48);
 
-/// A node remembers at most this many streaks. A limit is needed, since the names of steps and sends may contain ids.
+/// A node remembers at most this many streaks. A limit is needed, since the names of steps and jobs may contain ids.
 const STREAKS_MAX: usize = 256;
 
-/// What a streak is about: the sends of a command, or one step of the sagas of a command.
+/// What a streak is about: the jobs of a command, or one step of the sagas of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Subject<'a> {
     pub(crate) command: &'a str,
-    /// The name of the step; `None` for sends.
+    /// The name of the step; `None` for jobs.
     pub(crate) step: Option<&'a str>,
-    /// If set, the streak covers only the sends with this name.
-    pub(crate) send: Option<&'a str>,
+    /// If set, the streak covers only the jobs with this name.
+    pub(crate) job: Option<&'a str>,
 }
 
 /// An attempt that has failed, or was postponed.
@@ -52,12 +52,12 @@ pub(crate) struct Setback<'a> {
     pub(crate) error: &'a str,
     /// How long the attempt was postponed; zero if it has failed.
     pub(crate) postponed_for: Duration,
-    /// True if another finding already reports this job, or the cause of its failure. The streak then adds no finding
-    /// of its own.
+    /// True if another finding already reports this work item, or the cause of its failure. The streak then adds no
+    /// finding of its own.
     pub(crate) is_reported: bool,
 }
 
-/// The streaks of the jobs that this node runs.
+/// The streaks of the work items that this node runs.
 #[derive(Debug, Default)]
 pub(crate) struct Streaks {
     /// True if `all` is not empty. Usually it is empty, and a successful attempt then need not take the lock.
@@ -71,14 +71,14 @@ pub(crate) struct Streaks {
 struct Streak {
     command: String,
     step: Option<String>,
-    send: Option<String>,
+    job: Option<String>,
     attempts: u32,
     /// The time of the first attempt, on the host's clock.
     began: Duration,
     /// The time from the first attempt to the last.
     length: Duration,
     /// The time of the last counted attempt, plus the time for which it was postponed. Attempts before then are not
-    /// counted. So a backlog of a thousand sends that are all postponed until the same time counts as one attempt.
+    /// counted. So a backlog of a thousand jobs that are all postponed until the same time counts as one attempt.
     next_due: Duration,
     /// The error of the last attempt; `None` if another finding reports it.
     error: Option<String>,
@@ -98,7 +98,7 @@ impl Streaks {
         let mut streak = known.unwrap_or_else(|| Streak {
             command: subject.command.to_owned(),
             step: subject.step.map(str::to_owned),
-            send: subject.send.map(str::to_owned),
+            job: subject.job.map(str::to_owned),
             began: now,
             ..Streak::default()
         });
@@ -123,8 +123,8 @@ impl Streaks {
         self.retain(&|streak| streak.subject() != subject);
     }
 
-    /// Forgets all streaks. Called when this node stops running the jobs: it would not see their later successes, which
-    /// end the streaks.
+    /// Forgets all streaks. Called when this node stops running the work items: it would not see their later successes,
+    /// which end the streaks.
     pub(crate) fn clear(&self) {
         self.retain(&|_| false);
     }
@@ -133,11 +133,11 @@ impl Streaks {
     pub(super) fn findings(&self, now: Duration) -> Vec<Finding> {
         self.retain(&|streak| now.saturating_sub(streak.next_due) < KEPT_FOR);
 
-        // The sends of a command get at most one finding. The streak that covers all of them takes precedence over the
-        // streak of a single name. It sorts first because its `send` is `None`.
+        // The jobs of a command get at most one finding. The streak that covers all of them takes precedence over the
+        // streak of a single name. It sorts first because its `job` is `None`.
         let all = self.all.lock();
         let mut streaks = Vec::from_iter(all.iter());
-        streaks.sort_by_key(|&streak| &streak.send);
+        streaks.sort_by_key(|&streak| &streak.job);
 
         let mut shown = BTreeSet::new();
         let mut found = Vec::new();
@@ -162,7 +162,7 @@ impl Streaks {
 
 impl Streak {
     fn subject(&self) -> Subject<'_> {
-        Subject { command: &self.command, step: self.step.as_deref(), send: self.send.as_deref() }
+        Subject { command: &self.command, step: self.step.as_deref(), job: self.job.as_deref() }
     }
 
     /// True unless the attempts have stopped for [`SHOWN_FOR`].
@@ -190,7 +190,7 @@ impl Streak {
 
 impl fmt::Display for Subject<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.step, self.send) {
+        match (self.step, self.job) {
             (Some(step), _) => write!(f, "step `{step}` of saga `{}`", self.command),
             (None, Some(name)) => write!(f, "send `{}` named `{name}`", self.command),
             (None, None) => write!(f, "send `{}`", self.command),
@@ -200,12 +200,12 @@ impl fmt::Display for Subject<'_> {
 
 /// The index of the streak that is dropped when the list is full.
 ///
-/// The streaks of named sends go first: one that is not recent, or else the one with the fewest attempts. If there are
+/// The streaks of named jobs go first: one that is not recent, or else the one with the fewest attempts. If there are
 /// none, the streak whose last attempt is oldest goes.
 fn least_important(streaks: &[Streak], now: Duration) -> usize {
-    let of_named_sends = streaks.iter().enumerate().filter(|(_, streak)| streak.send.is_some());
+    let of_named_jobs = streaks.iter().enumerate().filter(|(_, streak)| streak.job.is_some());
     // `None` is less than any number of attempts.
     let weakest =
-        of_named_sends.min_by_key(|(_, streak)| streak.is_recent(now).then_some(streak.attempts));
+        of_named_jobs.min_by_key(|(_, streak)| streak.is_recent(now).then_some(streak.attempts));
     weakest.map_or(0, |(index, _)| index)
 }

@@ -35,7 +35,7 @@ const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duratio
 /// The number of failures between two log lines for the same outage. With the longest delay, that is about a minute.
 const LOG_INTERVAL: u32 = 16;
 
-/// The handle of one piece of background work, such as one subscriber or all sends of one command.
+/// The handle of one piece of background work, such as one subscriber or all jobs of one command.
 #[derive(Clone, Debug)]
 pub(crate) struct Work(pub(super) Arc<WorkState>);
 
@@ -128,7 +128,7 @@ impl Work {
 
     /// True if this work must not run, because an operator has started the node with `CATGA_HOLD_JOBS=true`.
     pub(super) fn is_held(&self) -> bool {
-        self.0.supervisor.is_held && self.0.kind.is_job()
+        self.0.supervisor.is_held && self.0.kind.can_be_held()
     }
 
     /// Applies `change`. If that turns idle work into due work, the clock starts now.
@@ -168,7 +168,7 @@ impl Work {
             {
                 FindingCode::WorkFailing.finding(format!("{self} cannot continue: {error}"))
             }
-            // Do not report a stall if the jobs are on hold: it is expected, and the hold has its own finding.
+            // Do not report a stall if the work items are on hold: it is expected, and the hold has its own finding.
             _ if self.is_stalled() && !self.is_held() => {
                 let cause = match self.0.progress.lock().attempts_running {
                     0 => "see its status and the log",

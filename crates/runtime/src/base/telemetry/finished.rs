@@ -13,7 +13,7 @@ use super::stages::{PeerStages, Stages};
 /// Where a command comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommandOrigin {
-    /// A caller, a send or a saga on this node has sent the command.
+    /// A caller, a job or a saga on this node has sent the command.
     Local,
     /// Another node of the cluster has forwarded the command.
     Peer,

@@ -69,10 +69,10 @@ impl Attempts {
         let is_command = repeat == Repeat::Command;
         let mut probing = None;
         let answer = loop {
-            // Only a few jobs get a permit to keep trying a callee that seems down. Any other job ends its call here,
-            // and is postponed.
+            // Only a few work items get a permit to keep trying a callee that seems down. Any other item ends its call
+            // here, and is postponed.
             let seems_down = || self.failures > NODES_TRIED || link.is_down();
-            if kind == CallKind::Job && probing.is_none() && running.is_empty() && seems_down() {
+            if kind == CallKind::Work && probing.is_none() && running.is_empty() && seems_down() {
                 let Ok(permit) = link.probing.try_acquire() else { break None };
                 probing = Some(permit);
             }
@@ -150,10 +150,10 @@ impl Attempts {
         has_time: impl Fn() -> bool,
     ) -> Next {
         match answer {
-            // `NotRepeated` means that an earlier attempt at a handler without a `Tx` may still run. Try a job a few
-            // more times, since that attempt may be just ending.
+            // `NotRepeated` means that an earlier attempt at a handler without a `Tx` may still run. Try a work item a
+            // few more times, since that attempt may be just ending.
             Ok(CallAnswer { said: Said::NotRepeated, .. })
-                if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
+                if kind == CallKind::Work && was_last && self.failures < NODES_TRIED =>
             {
                 Next::Retry(callee_at_work().with_outcome(Outcome::NotExecuted))
             }

@@ -1,8 +1,8 @@
 //! Checks that are needed before the callee's events are first copied into this journal.
 //!
 //! Copying must not duplicate events that this journal recorded itself before it had the import. And if the import
-//! copies events `.from_now()`, no job may be sent before the starting point is recorded, or the events that the job
-//! causes would be missed.
+//! copies events `.from_now()`, no work item may be sent before the starting point is recorded, or the events that the
+//! item causes would be missed.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use tokio::sync::SemaphorePermit;
 use super::PayloadHashes;
 use super::backlog::BacklogEntry;
 use crate::base::telemetry::{Stage, Stopwatch};
-use crate::command::commit::JoinedJob;
+use crate::command::commit::JoinedWork;
 use crate::command::forward::Orderer;
 use crate::command::ids::SessionGuard;
 use crate::command::ids::session::SessionAcks;
@@ -33,8 +33,9 @@ pub(crate) struct AdmittedCommand<'c> {
     pub(crate) until: Duration,
     /// Set if a peer has forwarded the command. Boxed, since most commands are called on this node.
     pub(crate) forwarded: Option<Box<ForwardedState>>,
-    /// Set if a send or a saga runs the command. The writes of that job then commit together with the command's effect.
-    pub(crate) joined: Option<&'c JoinedJob<'c>>,
+    /// Set if a job or a saga runs the command. The writes of that work item then commit together with the command's
+    /// effect.
+    pub(crate) joined: Option<&'c JoinedWork<'c>>,
     /// Set while the handler runs on a balanced follower, which runs commands itself instead of forwarding them. It
     /// names the leader to which the effect is sent for appending to the log.
     pub(crate) orderer: Option<Box<Orderer>>,
@@ -133,8 +134,8 @@ impl<'c> AdmittedCommand<'c> {
     /// Notes whether the outcome of a proposed effect is unknown. If the command ends in that state, the session keeps
     /// its id for a retry.
     pub(crate) fn set_in_doubt(&mut self, in_doubt: bool) {
-        // Never keep the id if a send or a saga runs the command. Such a job retries under a new id, and relies on its
-        // own conditions to reject a second effect.
+        // Never keep the id if a job or a saga runs the command. Such a work item retries under a new id, and relies on
+        // its own conditions to reject a second effect.
         self.session_guard.in_doubt = in_doubt && self.joined.is_none();
     }
 }

@@ -104,7 +104,7 @@ impl Admission {
         let Some((offset, digest)) = recorded.map_err(with_unknown_outcome)? else {
             return Err(ambiguous_payload(call.id, key));
         };
-        // Only the message of an inbox has a key among jobs, and its digest is a plain hash of that message.
+        // Only the message of an inbox has a key among work items, and its digest is a plain hash of that message.
         if call.joined.is_some() {
             let is_same = call.hashes.digest == digest;
             return if is_same { Ok(offset) } else { Err(mismatch(call.id, key)) };

@@ -6,7 +6,7 @@
 //! the command waits too long for room under `limits.in_flight`.
 //!
 //! The backlog never rejects commands that wait for an election, retries of a saga or of a command that the node
-//! already knows, sends, steps of sagas, messages of inboxes, or commands of subscribers. If the load is below twice
+//! already knows, jobs, steps of sagas, messages of inboxes, or commands of subscribers. If the load is below twice
 //! the capacity, commands may miss their deadlines repeatedly, each time before the node notices the overload.
 //!
 //! Behind a slow table, retries, published events, the application's own background work and the commands of balanced
@@ -145,7 +145,7 @@ impl Admission {
 
 /// True if the command that the current task sends may be rejected early.
 ///
-/// False inside a subscriber's delivery, a send or a saga step. The number of their commands is already bounded, and
+/// False inside a subscriber's delivery, a job or a saga step. The number of their commands is already bounded, and
 /// they would starve for as long as other callers keep the node overloaded.
 pub(super) fn is_call_rejectable() -> bool {
     CallSite::current() != CallSite::Attempt

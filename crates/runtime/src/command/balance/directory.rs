@@ -2,7 +2,7 @@
 //! schedules and subscribers that a node can run.
 //!
 //! The directory answers which peer can run a command or a subscriber, and which workloads this node owns, that is,
-//! which subscribers and jobs it runs for the whole cluster. `polling.rs` keeps the directory current.
+//! which subscribers and work items it runs for the whole cluster. `polling.rs` keeps the directory current.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -152,9 +152,9 @@ impl Directory {
         self.state.lock().ownership.includes(workload)
     }
 
-    /// True if this node leads, or owns sends, schedules or sagas.
-    pub(crate) fn owns_jobs(&self) -> bool {
-        self.state.lock().ownership.has_jobs()
+    /// True if this node leads, or owns jobs, schedules or sagas.
+    pub(crate) fn owns_scheduled_work(&self) -> bool {
+        self.state.lock().ownership.has_scheduled_work()
     }
 
     /// Recomputes the workloads of this node from the announcements and the leadership.

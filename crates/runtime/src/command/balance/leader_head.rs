@@ -43,7 +43,7 @@ impl Balancer {
         })
     }
 
-    /// Stores a `head` that the leader has reported, and adopts the leader's count of sends from it. `asked_at` is when
+    /// Stores a `head` that the leader has reported, and adopts the leader's count of jobs from it. `asked_at` is when
     /// this node sent the request.
     pub(crate) fn note_head(&self, head: &LeaderHead, asked_at: Duration) {
         let Some(balance) = &self.balance else { return };

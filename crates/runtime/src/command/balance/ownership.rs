@@ -23,7 +23,7 @@ pub(crate) enum Workload<'a> {
     Subscriber(&'a str),
     /// The schedule with this name.
     Schedule(&'a str),
-    /// The sends of the command with this name.
+    /// The jobs of the command with this name.
     Sends(&'a str),
     /// All sagas together. They cannot be split, since they share one cursor over the events that they wait for.
     Sagas,
@@ -36,10 +36,10 @@ pub(super) struct Ownership {
     leads_in: Option<u64>,
     subscribers: Vec<String>,
     schedules: Vec<String>,
-    /// On a follower: the commands whose sends this node runs.
+    /// On a follower: the commands whose jobs this node runs.
     ///
-    /// On the leader the set is inverted: it has the commands whose sends are left to peers. The leader runs all other
-    /// sends. That includes those for which no node has a handler, so that they fail visibly.
+    /// On the leader the set is inverted: it has the commands whose jobs are left to peers. The leader runs all other
+    /// jobs. That includes those for which no node has a handler, so that they fail visibly.
     commands: BTreeSet<String>,
     has_sagas: bool,
 }
@@ -109,8 +109,8 @@ impl Ownership {
         }
     }
 
-    /// True if the node may have jobs to run: it leads, or owns sagas, a schedule or the sends of a command.
-    pub(super) fn has_jobs(&self) -> bool {
+    /// True if the node may have work items to run: it leads, or owns sagas, a schedule or the jobs of a command.
+    pub(super) fn has_scheduled_work(&self) -> bool {
         self.leads_in.is_some()
             || self.has_sagas
             || !self.schedules.is_empty()
@@ -151,12 +151,12 @@ impl Balancer {
     }
 
     /// A number that stays the same while this node keeps the same workloads, so that the scheduler can notice a
-    /// change. `None` if this node owns no sends, schedules or sagas.
+    /// change. `None` if this node owns no jobs, schedules or sagas.
     pub(crate) fn scheduler_epoch(&self) -> Option<u64> {
         match &self.balance {
             Some(balance) => {
                 let changes = balance.directory.ownership_changes.get();
-                balance.directory.owns_jobs().then_some(changes.0)
+                balance.directory.owns_scheduled_work().then_some(changes.0)
             }
             None => self.node.runs_here().then(|| self.node.journal.term()),
         }

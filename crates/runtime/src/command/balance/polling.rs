@@ -2,7 +2,7 @@
 //! announcement lists what a node can run, and the [`Directory`] stores those of all reachable peers.
 //!
 //! The exchange also detects failures. A peer that does not respond is removed from the directory, and its workloads
-//! (the subscribers and jobs that it runs for the cluster) go to other nodes.
+//! (the subscribers and work items that it runs for the cluster) go to other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,22 +9,22 @@ use catga_vocabulary::saga::{Driver, SagaInfo};
 use catga_vocabulary::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
 
 use super::AttemptResult;
-use crate::base::job_error::JobError;
-use crate::command::jobs::CurrentJob;
+use crate::base::attempt_failure::AttemptFailure;
+use crate::command::jobs::CurrentWork;
 use crate::command::read_models::Views;
 use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::CommandSchemas;
 
 /// Runs a handler that takes no `Tx`, once. The arguments are the encoded command, its context, the offset that the
-/// views of the service must reach first, and the job that runs the command.
+/// views of the service must reach first, and the work item that runs the command.
 type RunPlain =
-    dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, PlainAttempt> + Send + Sync;
+    dyn Fn(Bytes, Context, Offset, CurrentWork) -> BoxFuture<'static, PlainAttempt> + Send + Sync;
 
 /// The result of one attempt by a handler that takes no `Tx`.
 pub(crate) enum PlainAttempt {
     Ended(AttemptResult),
     /// The handler has done its work, but its reply cannot be encoded, for this reason.
-    UnreadableReply(JobError),
+    UnreadableReply(AttemptFailure),
 }
 
 impl PlainAttempt {
@@ -40,7 +40,7 @@ impl PlainAttempt {
 /// Creates the `Driver`, which runs a saga's function, from the encoded command that starts the saga.
 pub(super) type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;
 
-/// How a job runs a command.
+/// How a work item runs a command.
 pub(crate) enum Handler {
     /// A handler with a `Tx`. It runs through a [`JoinedHandler`](super::JoinedHandler), which is not stored here
     /// because it can be created only once the journal is open.
@@ -83,7 +83,7 @@ pub(crate) struct SagaHandler {
 
 /// The handler of one command, and the functions that read its encoded payloads and answers.
 ///
-/// The function pointers hide the Rust types, since a job knows its command only by name.
+/// The function pointers hide the Rust types, since a work item knows its command only by name.
 pub(crate) struct CatalogEntry {
     pub(crate) handler: Handler,
     /// Set if shards handle the command. `handler` then runs it only if its key belongs to this application.

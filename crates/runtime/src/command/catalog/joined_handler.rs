@@ -1,6 +1,6 @@
-//! The trait through which a job runs a handler that takes a `Tx`. `durable/joined.rs` implements it.
+//! The trait through which a work item runs a handler that takes a `Tx`. `durable/joined.rs` implements it.
 //!
-//! The job *joins* its own writes to the effect of the command. For example, the record of a send is removed in the
+//! The item *joins* its own writes to the effect of the command. For example, the record of a job is removed in the
 //! same effect that has the events of the sent command.
 
 use std::collections::BTreeMap;
@@ -11,9 +11,9 @@ use catga_host::BoxFuture;
 use catga_vocabulary::{Context, Failure, Offset};
 
 use crate::command::admission::PayloadHashes;
-use crate::command::commit::JoinedJob;
+use crate::command::commit::JoinedWork;
 
-/// Runs a handler that takes a `Tx` for a job, and commits the writes of the job in the same effect.
+/// Runs a handler that takes a `Tx` for a work item, and commits the writes of the item in the same effect.
 pub(crate) trait JoinedHandler: Send + Sync + 'static {
     /// Runs the command in `payload`, and returns the offset of its effect. `key` is the command's idempotency key,
     /// such as that of an inbox's message. The hashes in it tell a retry from a different command with the same key.
@@ -24,7 +24,7 @@ pub(crate) trait JoinedHandler: Send + Sync + 'static {
         &'a self,
         payload: &'a Bytes,
         context: &'a Context,
-        joined: &'a JoinedJob<'a>,
+        joined: &'a JoinedWork<'a>,
         key: Option<(IdempotencyKey, PayloadHashes)>,
     ) -> BoxFuture<'a, Result<Offset, JoinedError>>;
 }

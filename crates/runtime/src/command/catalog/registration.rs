@@ -1,7 +1,7 @@
 //! Adds commands to the [`Catalog`] while a node is built.
 //!
 //! Only this part of the catalog knows the Rust type of a command. It stores closures and function pointers for that
-//! type, so that a job can later decode and run the command by its name alone.
+//! type, so that a work item can later decode and run the command by its name alone.
 
 use std::any::type_name;
 use std::future::poll_fn;
@@ -20,7 +20,7 @@ use super::entry::{
     CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler, ShardOfPayload,
     ShardedHandler, StartSaga,
 };
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::stored_texts::QUOTE;
 use crate::base::typed_json;
 use crate::command::read_models::Views;
@@ -36,14 +36,16 @@ impl Catalog {
     /// Adds a command whose handler takes no `Tx`. `views` are those of its service.
     pub(crate) fn add_plain<M: Request>(&mut self, dispatch: impl Dispatch<M>, views: Views) {
         let dispatch = Arc::new(dispatch);
-        self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset, job| {
+        self.add::<M>(Handler::Plain(Box::new(move |payload, context, offset, work| {
             let dispatch = Arc::clone(&dispatch);
             let views = views.clone();
             Box::pin(async move {
                 views.reach(offset).await;
                 let message = match decode::<M>(&payload) {
                     Ok(message) => message,
-                    Err(why) => return PlainAttempt::Ended(Err(JobError::permanent_because(why))),
+                    Err(why) => {
+                        return PlainAttempt::Ended(Err(AttemptFailure::permanent_because(why)));
+                    }
                 };
 
                 let current = CurrentCall::of(&context);
@@ -58,9 +60,9 @@ impl Catalog {
                     None => slot.as_mut().poll(cx).expect("a pending call is in its slot"),
                 });
 
-                // The calls that the handler makes inherit the command's context, and the job's cause (the event or
-                // command that has led to the job).
-                let answer = job.handle().scope(answer);
+                // The calls that the handler makes inherit the command's context, and the work item's cause (the event
+                // or command that has led to the item).
+                let answer = work.handle().scope(answer);
                 let mut has_replied = false;
                 let answer = async {
                     let answer = current.scope(answer).await;
@@ -68,7 +70,7 @@ impl Catalog {
                     answer
                 };
                 let attempt = StepResult::attempt_with_fault::<M::Format, _, _>(answer).await;
-                match attempt.map_err(JobError::from) {
+                match attempt.map_err(AttemptFailure::from) {
                     Err(error) if has_replied => PlainAttempt::UnreadableReply(error),
                     result => PlainAttempt::Ended(result),
                 }

@@ -30,11 +30,11 @@ pub(crate) struct InternalEffect<'a> {
 }
 
 impl Committer {
-    /// Commits the `writes` of a job, or of other background work. Returns the offset of the effect; `None` if a
+    /// Commits the `writes` of a work item, or of other background work. Returns the offset of the effect; `None` if a
     /// condition does not hold.
     ///
     /// A node whose release is too old to read all events commits nothing, not even the record of a failed attempt,
-    /// since its job may have missed an event.
+    /// since its item may have missed an event.
     pub(crate) fn commit_writes(
         &self,
         writes: Writes,
@@ -76,8 +76,8 @@ impl Committer {
 
     /// Commits `internal` under a new id, within the default deadline of a command. Returns that id and the verdict.
     ///
-    /// The effect does not count against `limits.in_flight`, since each subscriber and each running job has at most one
-    /// effect in flight. After a fault the effect may still be recorded, unless the fault says `NotExecuted`.
+    /// The effect does not count against `limits.in_flight`, since each subscriber and each running work item has at
+    /// most one effect in flight. After a fault the effect may still be recorded, unless the fault says `NotExecuted`.
     pub(crate) fn commit_internal(
         &self,
         internal: InternalEffect<'_>,

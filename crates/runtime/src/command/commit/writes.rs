@@ -1,7 +1,7 @@
 //! The building blocks of an effect: events, changes of records, and conditions.
 //!
 //! The scheduler and other features collect their changes in [`Writes`]. They commit these as an effect of their own,
-//! or [join](JoinedJob) them to the effect of a command. For example, the record of a send is removed by the same
+//! or [join](JoinedWork) them to the effect of a command. For example, the record of a job is removed by the same
 //! effect that records the events of its command, so the command cannot take effect twice.
 
 use bytes::Bytes;
@@ -54,18 +54,18 @@ impl Writes {
     }
 }
 
-/// A job that runs a command, and whose own writes join the effect of that command. Examples are a send and the step
-/// of a saga.
-pub(crate) struct JoinedJob<'a> {
-    /// A text that names the job. The ids of the command's sends derive from it.
+/// A work item that runs a command, and whose own writes join the effect of that command. Examples are a job and the
+/// step of a saga.
+pub(crate) struct JoinedWork<'a> {
+    /// A text that names the work item. The ids of the command's jobs derive from it.
     pub(crate) origin: &'a str,
-    /// The event or command that the command's sends name as their cause; `None` if that is this command itself.
+    /// The event or command that the command's jobs name as their cause; `None` if that is this command itself.
     pub(crate) cause: Option<&'a Cause>,
-    /// Makes the job's writes from the answer of the handler. It is called once for each attempt.
+    /// Makes the work item's writes from the answer of the handler. It is called once for each attempt.
     pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),
 }
 
-catga_vocabulary::format_by!(Debug for JoinedJob<'_>, |job, f| f.debug_tuple("JoinedJob").field(&job.origin).finish());
+catga_vocabulary::format_by!(Debug for JoinedWork<'_>, |work, f| f.debug_tuple("JoinedWork").field(&work.origin).finish());
 
 /// The fault of writes whose conditions do not hold.
 #[cold]

@@ -43,7 +43,7 @@ pub(super) struct CommandAttempt<'r, 'a> {
     /// What the handler has read while it ran.
     scope: HandlerScope,
     /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. Conditions
-    /// that are added afterwards, for the job that runs the command or for its idempotency key, have no entry.
+    /// that are added afterwards, for the work item that runs the command or for its idempotency key, have no entry.
     subjects: SmallVec<Subject, 1>,
     /// `None` if the handler has read nothing outside of its `Tx`.
     guards: Option<Arc<Guards>>,

@@ -1,7 +1,7 @@
-//! Runs the command of a job: of a send, of a saga's step, or of a message in an inbox.
+//! Runs the command of a work item: of a job, of a saga's step, or of a message in an inbox.
 //!
-//! The job *joins* its own writes to the effect of the command, so that both commit together or not at all. For
-//! example, the effect of a sent command also removes the record of the send, which therefore cannot run twice. The
+//! The item *joins* its own writes to the effect of the command, so that both commit together or not at all. For
+//! example, the effect of a sent command also removes the record of the job, which therefore cannot run twice. The
 //! handler always runs on this node, and the edge layers (the middleware around a direct call) are skipped.
 
 use std::future::poll_fn;
@@ -19,15 +19,15 @@ use crate::base::error_texts::{ErrorTexts, ErrorWatch};
 use crate::base::telemetry::{AnsweredCommand, CommandOrigin, CommandResult, SlowCommands};
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{JoinedError, JoinedHandler};
-use crate::command::commit::JoinedJob;
-use crate::command::faults::with_remedy_for_job;
+use crate::command::commit::JoinedWork;
+use crate::command::faults::with_remedy_for_work;
 
 impl JoinedHandler for UntypedDispatch {
     fn try_joined<'a>(
         &'a self,
         payload: &'a Bytes,
         context: &'a Context,
-        joined: &'a JoinedJob<'a>,
+        joined: &'a JoinedWork<'a>,
         key: Option<(IdempotencyKey, PayloadHashes)>,
     ) -> BoxFuture<'a, Result<Offset, JoinedError>> {
         Box::pin(async move {
@@ -58,8 +58,8 @@ impl JoinedHandler for UntypedDispatch {
             let watch = commands.node.error_texts.watch();
             let mut current = CurrentCall::of(context);
             let executed = {
-                // Do not search the journal for a recorded answer. The command has a new id, and the job's conditions
-                // reject a second effect.
+                // Do not search the journal for a recorded answer. The command has a new id, and the work item's
+                // conditions reject a second effect.
                 let may_be_retry = false;
                 let mut running = pin!(run.locally(may_be_retry));
                 poll_fn(|cx| current.enter(|| running.as_mut().poll(cx))).await
@@ -75,7 +75,7 @@ impl JoinedHandler for UntypedDispatch {
                 }
                 Err(fault) => {
                     commands.ids.check_expired(id, &fault);
-                    (Err(Failure::Fault(with_remedy_for_job(fault))), None)
+                    (Err(Failure::Fault(with_remedy_for_work(fault))), None)
                 }
             };
 
@@ -102,17 +102,17 @@ impl JoinedHandler for UntypedDispatch {
                 current.enter(|| stopwatch.finish(result, Some(id)));
             }
 
-            // A recorded rejection is a success here, since the job's writes have committed with it.
+            // A recorded rejection is a success here, since the work item's writes have committed with it.
             offset.ok_or_else(|| {
-                error_for_job(answer, &*run.typed, &commands.node.error_texts, watch)
+                error_for_work(answer, &*run.typed, &commands.node.error_texts, watch)
             })
         })
     }
 }
 
-/// Turns an answer that was not recorded into the error of the job. The job stores the text of this error, so the text
-/// is encrypted if the node has root keys for personal data.
-fn error_for_job(
+/// Turns an answer that was not recorded into the error of the work item. The item stores the text of this error, so
+/// the text is encrypted if the node has root keys for personal data.
+fn error_for_work(
     answer: UntypedAnswer,
     typed: &dyn TypedCall,
     texts: &ErrorTexts,

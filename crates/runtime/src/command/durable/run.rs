@@ -60,7 +60,7 @@ impl Run<'_> {
         self.call.enter(Stage::CatchUp);
 
         // On a follower that runs handlers itself, find the leader that will append the effect to the log. The router
-        // normally does that, but the command of a job bypasses the router.
+        // normally does that, but the command of a work item bypasses the router.
         if self.call.joined.is_some() && commands.balancer.is_balanced_follower() {
             Box::pin(commands.forwarder.find_orderer(&mut self.call)).await?;
         }

@@ -1,7 +1,7 @@
 //! Runs a command that a peer has forwarded to this node, and builds the response for the peer.
 //!
 //! The command arrives encoded, and its edge layers (the middleware around the whole call) have already run on the node
-//! that was called. [`UntypedDispatch`] also runs the encoded commands of jobs; that part is in
+//! that was called. [`UntypedDispatch`] also runs the encoded commands of work items; that part is in
 //! [`joined`](super::joined).
 
 use std::sync::Arc;
@@ -27,9 +27,9 @@ use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler, RemoteHandlers,
     journal_fault_response,
 };
-use crate::command::jobs::CurrentJob;
+use crate::command::jobs::CurrentWork;
 
-/// The entry point to a handler that takes a `Tx`, for the commands that arrive encoded: from peers, sends, sagas and
+/// The entry point to a handler that takes a `Tx`, for the commands that arrive encoded: from peers, jobs, sagas and
 /// inboxes.
 #[derive(Clone)]
 pub(crate) struct UntypedDispatch {
@@ -42,11 +42,11 @@ type NewCall = dyn Fn() -> Box<dyn TypedCall> + Send + Sync;
 
 impl RemoteHandler for UntypedDispatch {
     fn run(&self, mut command: Box<ForwardedCommand>) -> BoxFuture<'_, ForwardResponse> {
-        // If a job on the peer has called the command, the command's sends inherit that job's cause (the event or
-        // command that has led to the job).
+        // If a work item on the peer has called the command, the command's jobs inherit that item's cause (the event or
+        // command that has led to the item).
         if let Some(cause) = command.cause.take() {
             let journal = &*self.path.commands.node.journal;
-            command.context.job = CurrentJob::of_cause(journal, *cause).handle();
+            command.context.job = CurrentWork::of_cause(journal, *cause).handle();
         }
 
         let stopwatch = self.path.metrics.stopwatch(CommandOrigin::Peer, || &mut command.context);
@@ -71,7 +71,7 @@ impl UntypedDispatch {
         Self { path, new_call: Arc::new(new_call) }
     }
 
-    /// Makes the handler available to jobs, and to peers if the node has any.
+    /// Makes the handler available to work items, and to peers if the node has any.
     pub(crate) fn register(self, remote: &mut RemoteHandlers, joined: &mut JoinedHandlers) {
         if self.path.commands.node.peers.is_some() {
             remote.insert(self.path.name, Box::new(self.clone()));

@@ -6,7 +6,7 @@
 //! | | a command | a delivery |
 //! |---|---|---|
 //! | the answer | is recorded, and has the size limit of an event | has none |
-//! | the cause of its sends | comes from the job that runs or calls it, if any | comes from the delivered event |
+//! | the cause of its jobs | comes from the work item that runs or calls it, if any | comes from the delivered event |
 //! | other commands wait for its tag | joins their queue | does not queue |
 
 use std::time::Duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use catga_vocabulary::{Fault, NotedRead, Staged, StreamName, Tx};
 
 use crate::command::Commands;
-use crate::command::jobs::SendOrigin;
+use crate::command::jobs::JobOrigin;
 use crate::command::jobs::names::Replaced;
 use crate::command::read_models::Guards;
 
@@ -39,12 +39,12 @@ pub(crate) trait Author {
     /// Why the transaction does not become an effect.
     type Error: From<Fault>;
 
-    /// The id of the job whose handler has run, if any.
-    fn job(&self) -> Option<&str> {
+    /// The id of the work item whose handler has run, if any.
+    fn work(&self) -> Option<&str> {
         None
     }
 
-    /// Checks `tx` before the rules that read its sends and guards.
+    /// Checks `tx` before the rules that read its jobs and guards.
     fn admit_tx(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
     /// Waits for the verdicts on the effects that had none when the handler loaded the state after them. A subscriber
@@ -54,7 +54,7 @@ pub(crate) trait Author {
     /// Keeps the guards for the next run after a conflict. Called only if the handler has read outside of its `Tx`.
     fn note_guards(&mut self, guards: Guards);
 
-    /// Reads what the sends of `tx` need from the journal, above all their cause: the event or command that has led to
+    /// Reads what the jobs of `tx` need from the journal, above all their cause: the event or command that has led to
     /// them.
     fn prepare_sends(&mut self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
@@ -75,6 +75,6 @@ pub(crate) trait Author {
         requires_tag: bool,
     ) -> Result<(), Self::Error>;
 
-    /// Returns the data from which the sends get their ids and causes. `replaced` is passed through into the result.
-    fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> SendOrigin<'a>;
+    /// Returns the data from which the jobs get their ids and causes. `replaced` is passed through into the result.
+    fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> JobOrigin<'a>;
 }

@@ -51,7 +51,7 @@ pub(super) async fn check_indexes_in_time(run: &HandlerRun<'_>, tx: &Tx) -> Resu
     }
 }
 
-/// Gives the named sends of `tx` their stored names. For each waiting send that they replace, finds the event or
+/// Gives the named jobs of `tx` their stored names. For each waiting job that they replace, finds the event or
 /// command that caused it.
 pub(super) async fn find_replaced(
     run: &HandlerRun<'_>,
@@ -62,7 +62,7 @@ pub(super) async fn find_replaced(
     // A copy, since the lock of the transaction cannot be held across an await.
     let mut sends = tx.staged_sends();
     if node.has_tenants() {
-        let conditions = give_owners(node, tx.context(), &mut sends, author.job()).await?;
+        let conditions = give_owners(node, tx.context(), &mut sends, author.work()).await?;
         tx.with_staged(|staged| {
             staged.sends.clone_from(&sends);
             staged.conditions.extend(conditions);
@@ -71,7 +71,7 @@ pub(super) async fn find_replaced(
 
     let mut replaced = check_replaced(node, tx.context(), &sends, run.command).await;
     if replaced.is_err() {
-        // An effect from which the handler has started may have removed the send that is in the way.
+        // An effect from which the handler has started may have removed the job that is in the way.
         author.wait_for_start_state().await;
         replaced = check_replaced(node, tx.context(), &sends, run.command).await;
     }

@@ -20,7 +20,7 @@ use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 use crate::command::balance::Balancer;
 use crate::command::faults::too_late;
-use crate::command::jobs::{CurrentJob, cause_of_call};
+use crate::command::jobs::{CurrentWork, cause_of_call};
 use crate::command::read_models::Views;
 
 /// A command as it is sent to a peer.
@@ -77,8 +77,12 @@ impl Forwarder {
         let leader_call = LeaderCall::new(context, counted, command.until);
 
         let is_balanced = self.balancer.balance.is_some();
-        let is_job = command.joined.is_some();
-        if is_balanced && !is_job { leader_call.behind_leader(&self.balancer) } else { leader_call }
+        let is_joined = command.joined.is_some();
+        if is_balanced && !is_joined {
+            leader_call.behind_leader(&self.balancer)
+        } else {
+            leader_call
+        }
     }
 
     /// The handles that a [`LeaderCall`] needs; `None` on a node without peers.
@@ -122,8 +126,8 @@ impl Forwarder {
         placement: Placement,
     ) -> Result<Option<EncodedAnswer>, Resolution> {
         let CommandParts { name, version, payload, context } = command;
-        let job = CurrentJob::of_call(&*self.node.journal, context);
-        let cause = match cause_of_call(job, &*self.node.journal, name, call.id).await {
+        let work = CurrentWork::of_call(&*self.node.journal, context);
+        let cause = match cause_of_call(work, &*self.node.journal, name, call.id).await {
             Ok(cause) => cause,
             Err(fault) => return Err(Box::pin(leader_call.conclude(fault)).await),
         };

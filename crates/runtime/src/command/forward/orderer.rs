@@ -1,6 +1,6 @@
 //! Commits the effects of a balanced follower through the leader.
 //!
-//! A balanced follower runs handlers, subscribers and jobs itself, but only the leader can append to the log. The
+//! A balanced follower runs handlers, subscribers and work items itself, but only the leader can append to the log. The
 //! follower therefore sends each effect to the leader, which *orders* it: the leader gives the effect a place in the
 //! log, and returns the verdict. The leader's side is in `command/peer_effects.rs`.
 
@@ -32,7 +32,7 @@ impl Forwarder {
     /// Asks the leader for its `LeaderHead`, and sets `call.orderer`. Leaves it unset if this node has become the
     /// leader.
     ///
-    /// This is for a call that must run on this node and has a new message id, such as the command of a job.
+    /// This is for a call that must run on this node and has a new message id, such as the command of a work item.
     pub(crate) async fn find_orderer(&self, call: &mut AdmittedCommand<'_>) -> Result<(), Fault> {
         let mut leader_call = self.leader_call(call);
         loop {
@@ -65,7 +65,7 @@ impl Forwarder {
     ) -> Result<Committed, Fault> {
         let leader_call = self.leader_call(call);
         let until = call.until;
-        let is_job = call.joined.is_some();
+        let is_joined = call.joined.is_some();
         let orderer = call.orderer.as_mut().expect("only a call with an orderer proposes remotely");
 
         let order = Order { effect, term: orderer.head.term, on_conflict: orderer.on_conflict };
@@ -78,11 +78,11 @@ impl Forwarder {
             Verdict::Conflict { .. } if orderer.queue_at.is_some() => {}
             // Wait a limited time for this node to apply the effect, and ignore the result: the caller gets its answer
             // even if this node lags.
-            Verdict::Counted { .. } if !is_job => {
+            Verdict::Counted { .. } if !is_joined => {
                 self.node.wait_applied(committed.applied).await;
             }
             // Catch up first, because the next step reads the local journal. That step is a rerun of the handler, the
-            // lookup of a recorded answer, or the job's next step.
+            // lookup of a recorded answer, or the work item's next step.
             _ => self.catch_up_to_verdict(committed.applied, until).await?,
         }
         Ok(committed)

@@ -1,9 +1,9 @@
-//! The cause of a send or a saga: the event or command that has led to it. The cause decides which events a saga gets.
+//! The cause of a job or a saga: the event or command that has led to it. The cause decides which events a saga gets.
 //!
 //! Suppose a subscriber of `Placed` sends a command that begins a saga, and the customer pays before the saga runs. The
 //! saga must still get `Paid`. So it gets the events since its cause, `Placed`, and not only those since its own start.
 //!
-//! - A **chain** is a sequence of subscribers, sends, calls and sagas, each of which leads to the next. All of them
+//! - A **chain** is a sequence of subscribers, jobs, calls and sagas, each of which leads to the next. All of them
 //!   pass on the first cause.
 //! - A **link** tells the later sagas of a chain to skip some events: those of one type in one stream, up to a version.
 //!   It is added when a subscriber in the chain handles such an event, or when a saga of the chain receives it.
@@ -29,15 +29,16 @@ use crate::base::failure_events::is_failure_event;
 
 /// A cause passes on at most this many links. The limit is needed because each saga stores the links of its cause.
 ///
-/// It is checked where links could pile up: when a job calls one saga after another, and when a chain reaches the same
-/// subscriber again.
+/// It is checked where links could pile up: when a work item calls one saga after another, and when a chain reaches the
+/// same subscriber again.
 const LINKS_MAX: usize = 64;
 
 /// Where a chain, or its current round, began. The sagas of the chain get the events from there on, however late they
 /// begin.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Cause {
-    /// The offset from which events count. If it is `None`, the next job of the chain sets it to the job's own offset.
+    /// The offset from which events count. If it is `None`, the next work item of the chain sets it to the item's own
+    /// offset.
     #[prost(uint64, optional, tag = "1")]
     pub(crate) offset: Option<u64>,
     /// The stream of the event that began the chain or the round; empty if no event did.
@@ -63,8 +64,8 @@ pub(crate) struct Cause {
     /// The original `version`, if `first_offset` is set.
     #[prost(uint64, tag = "8")]
     first_version: u64,
-    /// A named send replaces a waiting send of the same name, and so postpones it. In the record of such a send, this
-    /// is the cause of the replaced send (the oldest, after several replacements). When the send runs, it
+    /// A named job replaces a waiting job of the same name, and so postpones it. In the record of such a job, this
+    /// is the cause of the replaced job (the oldest, after several replacements). When the job runs, it
     /// [goes back](Self::go_back_to) to that cause.
     #[prost(message, optional, boxed, tag = "9")]
     pub(crate) replaced: Option<Box<Cause>>,
@@ -76,12 +77,12 @@ pub(crate) struct Cause {
     /// failures then record no such event.
     #[prost(bool, tag = "11")]
     pub(crate) follows_failure: bool,
-    /// The last postponement of a send of the chain.
+    /// The last postponement of a job of the chain.
     #[prost(message, optional, boxed, tag = "12")]
     postponed: Option<Box<Postponement>>,
 }
 
-/// Where the command or the event is that has postponed a send. The fields are those of a [`Cause`].
+/// Where the command or the event is that has postponed a job. The fields are those of a [`Cause`].
 #[derive(Clone, PartialEq, Message)]
 struct Postponement {
     #[prost(uint64, tag = "1")]
@@ -116,7 +117,7 @@ impl From<&RecordedEvent> for DeliveredEvent {
 }
 
 impl Cause {
-    /// Finds the cause of the events and sends that `subscriber` records when it handles `event`.
+    /// Finds the cause of the events and jobs that `subscriber` records when it handles `event`.
     ///
     /// If the event belongs to a chain, the subscriber continues that chain. If the chain has reached this subscriber
     /// before, a round begins at the event. Any other event begins a new chain.
@@ -164,8 +165,8 @@ impl Cause {
         Ok(cause)
     }
 
-    /// The cause for work that is done here on behalf of another application's job.
-    pub(crate) fn of_remote_job(remote: RemoteCause) -> Self {
+    /// The cause for work that is done here on behalf of another application's work item.
+    pub(crate) fn of_remote_work(remote: RemoteCause) -> Self {
         Self { remote: Some(Box::new(remote)), ..Self::default() }
     }
 
@@ -182,7 +183,7 @@ impl Cause {
         is_new
     }
 
-    /// Begins a round at `offset`. Without an offset, the round begins at the next job of the chain.
+    /// Begins a round at `offset`. Without an offset, the round begins at the next work item of the chain.
     ///
     /// The sagas of the round get an earlier event only if no other saga of the chain has received that event.
     pub(crate) fn begin_again(&mut self, offset: Option<u64>) {
@@ -200,7 +201,7 @@ impl Cause {
         }
     }
 
-    /// Makes the cause of a postponed send of `command` begin at the cause of the `first` send of its name.
+    /// Makes the cause of a postponed job of `command` begin at the cause of the `first` job of its name.
     ///
     /// A round begins at the postponement if the command has occurred in the first chain before. It also does unless
     /// the command `is_saga`, since its handler may begin one saga for each instalment, and a payment must count once.
@@ -298,7 +299,7 @@ impl Cause {
         self.first_offset.or(self.offset)
     }
 
-    /// True if a later round has begun, or a send was postponed. A saga may then get only some of the events since the
+    /// True if a later round has begun, or a job was postponed. A saga may then get only some of the events since the
     /// [`earliest`](Self::earliest) offset.
     pub(super) fn is_round(&self) -> bool {
         self.first_offset.is_some() || self.is_postponed()

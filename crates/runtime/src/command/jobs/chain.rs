@@ -1,4 +1,4 @@
-//! Identifies a chain: the subscribers, sends, calls and sagas that all go back to one first [cause](super::cause).
+//! Identifies a chain: the subscribers, jobs, calls and sagas that all go back to one first [cause](super::cause).
 //!
 //! Sagas record which events they have received, and the keys of those records contain the chain's identity. So when a
 //! command sends itself each month, February's saga can see that January's saga has already received a payment.

@@ -1,29 +1,29 @@
-//! Estimates the number of recorded sends, so that the leader can enforce `limits.sends` without reading the journal.
+//! Estimates the number of recorded jobs, so that the leader can enforce `limits.sends` without reading the journal.
 //!
-//! The scheduler counts the sends exactly from time to time, when it counts its jobs. In between, the leader adjusts
-//! the estimate for each send that is added or ended.
+//! The scheduler counts the jobs exactly from time to time, when it counts its work items. In between, the leader
+//! adjusts the estimate for each job that is added or ended.
 
 use std::sync::atomic::{AtomicIsize, Ordering};
 
 use tokio::sync::Notify;
 
-/// The leader's estimate of the number of sends.
+/// The leader's estimate of the number of jobs.
 ///
-/// Until the next exact count, the estimate still includes the sends that were replaced, removed or never committed. It
-/// misses the sends that were in flight during the last exact count.
+/// Until the next exact count, the estimate still includes the jobs that were replaced, removed or never committed. It
+/// misses the jobs that were in flight during the last exact count.
 #[derive(Debug, Default)]
-pub(crate) struct SendCount {
+pub(crate) struct JobCount {
     count: AtomicIsize,
     /// Asks the scheduler for an exact count.
     limit_reached: Notify,
 }
 
-impl SendCount {
+impl JobCount {
     pub(crate) fn get(&self) -> usize {
         usize::try_from(self.count.load(Ordering::Relaxed)).unwrap_or_default()
     }
 
-    /// True if `new` more sends stay within `limit`. Otherwise it asks for an exact count, since the estimate may be
+    /// True if `new` more jobs stay within `limit`. Otherwise it asks for an exact count, since the estimate may be
     /// too high.
     pub(crate) fn has_room(&self, new: usize, limit: usize) -> bool {
         let has_room = new == 0 || self.get() + new <= limit;
@@ -46,7 +46,7 @@ impl SendCount {
         self.add(counted.cast_signed() - estimate.cast_signed());
     }
 
-    /// Waits until [`has_room`](Self::has_room) has refused a send.
+    /// Waits until [`has_room`](Self::has_room) has refused a job.
     pub(crate) async fn limit_reached(&self) {
         self.limit_reached.notified().await;
     }

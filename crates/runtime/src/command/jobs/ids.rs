@@ -1,8 +1,8 @@
-//! Derives the ids of sends, and the names of the streams of sagas. The id of a send is also the default key of the
-//! saga that the send begins.
+//! Derives the ids of jobs, and the names of the streams of sagas. The id of a job is also the default key of the
+//! saga that the job begins.
 //!
 //! An id is not random. It derives from the transaction's *origin*: a text that names the command, the delivery or the
-//! job that makes the send. So work that is repeated after a restore makes sends with the same ids.
+//! work item that makes the job. So work that is repeated after a restore makes jobs with the same ids.
 //!
 //! Apart from restores, an origin can repeat in only one case. An inbox remembers the ids of broker messages for a
 //! limited time, so it may run a message with the same id again. [`check_unused`] detects that case.
@@ -13,7 +13,7 @@ use catga_vocabulary::{
     Context, EncodedCommand, Fault, FaultCode, StagedSend, StreamName, payload_hash,
 };
 
-use super::names::{WaitingSend, key};
+use super::names::{WaitingJob, key};
 use crate::base::context::last_event;
 use crate::command::stored::{derived_key, read};
 
@@ -23,7 +23,7 @@ pub(crate) const OF_MESSAGE: &str = "inbox/";
 /// The code with which [`check_unused`] fails.
 pub(crate) const IN_USE: FaultCode = FaultCode::PayloadMismatch;
 
-/// The origin of the send at `index` in a transaction whose own origin is `transaction`.
+/// The origin of the job at `index` in a transaction whose own origin is `transaction`.
 ///
 /// It includes the hash of the payload. After a restore, a handler may send a different command at the same index, and
 /// that command must get a different id.
@@ -48,17 +48,17 @@ pub(crate) struct SagaParts {
     pub(crate) principal: Option<String>,
 }
 
-/// Reverses [`saga_stream`]: returns the command, the key and the principal. `job` is the stream's name without the
+/// Reverses [`saga_stream`]: returns the command, the key and the principal. `name` is the stream's name without the
 /// leading `catga.saga/`.
-pub(crate) fn saga_parts(job: &str) -> SagaParts {
-    let mut parts = job.split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
+pub(crate) fn saga_parts(name: &str) -> SagaParts {
+    let mut parts = name.split('/').map(|part| part.replace("%2F", "/").replace("%25", "%"));
     let command = parts.next().unwrap_or_default();
     let key = parts.next().unwrap_or_default();
     let principal = parts.next();
     SagaParts { command, key, principal }
 }
 
-/// Fails if one of the `sends` of a broker message would get an id that a waiting send or a saga already has.
+/// Fails if one of the `sends` of a broker message would get an id that a waiting job or a saga already has.
 pub(crate) async fn check_unused(
     journal: &dyn Journal,
     context: &Context,
@@ -70,9 +70,9 @@ pub(crate) async fn check_unused(
         let id = derived_key(&origin_of_send(origin, index, command));
         let saga = saga_stream(&command.name, &id, context.principal.as_deref());
 
-        // Read the send first, and the saga second. A single effect removes the send and begins its saga. If the saga
+        // Read the job first, and the saga second. A single effect removes the job and begins its saga. If the saga
         // were read first, that effect could come between the two reads, and both would find nothing.
-        let waiting = read::<WaitingSend>(journal, &key(name.as_deref().unwrap_or(&id))).await?;
+        let waiting = read::<WaitingJob>(journal, &key(name.as_deref().unwrap_or(&id))).await?;
         let is_waiting = waiting.is_some_and(|(_, record)| record.id == id);
         if is_waiting || last_event(journal, &saga).await?.is_some() {
             let message = format!(

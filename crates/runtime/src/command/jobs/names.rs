@@ -1,9 +1,9 @@
-//! Finds the waiting sends that the named sends of a transaction replace or remove.
+//! Finds the waiting jobs that the named jobs of a transaction replace or remove.
 //!
-//! A send with a name replaces the waiting send of that name, which is how a program postpones a reminder. Each tenant
-//! has its own names. A send that would replace another command is refused, since that command would never run.
+//! A job with a name replaces the waiting job of that name, which is how a program postpones a reminder. Each tenant
+//! has its own names. A job that would replace another command is refused, since that command would never run.
 //!
-//! The same check finds the [cause](super::cause) of each postponed send. If the new send begins a saga, that saga
+//! The same check finds the [cause](super::cause) of each postponed job. If the new job begins a saga, that saga
 //! gets the events since the old cause.
 
 use std::collections::{BTreeMap, HashMap};
@@ -13,32 +13,32 @@ use catga_vocabulary::{Condition, Context, Fault, FaultCode, StagedSend, StreamN
 use prost::Message;
 
 use super::cause::Cause;
-use super::current_job::CurrentJob;
+use super::current_work::CurrentWork;
 use crate::base::context::NodeContext;
 use crate::command::stored::{StoredCommand, StoredContext, read};
 
-/// The key prefix of all send records.
+/// The key prefix of all job records.
 pub(crate) const PREFIX: &str = "catga.send/";
 
-/// The record key for the send called `name`. An unnamed send uses its id as its name.
+/// The record key for the job called `name`. An unnamed job uses its id as its name.
 pub(crate) fn key(name: &str) -> StreamName {
     StreamName::from_stored(format!("{PREFIX}{name}"))
 }
 
-/// What a transaction needs to know about the waiting sends that it replaces, by their names.
+/// What a transaction needs to know about the waiting jobs that it replaces, by their names.
 #[derive(Default)]
 pub(crate) struct Replaced {
-    /// The causes of the sends that it *postpones*: it replaces each of them with a new send of the same command. If a
-    /// send was postponed several times, this is the cause of the very first send.
+    /// The causes of the jobs that it *postpones*: it replaces each of them with a new job of the same command. If a
+    /// job was postponed several times, this is the cause of the very first job.
     pub(crate) causes: BTreeMap<String, Box<Cause>>,
     /// The records under the names of its schedules.
     pub(crate) schedules: BTreeMap<String, Bytes>,
 }
 
-/// The fields that a command needs from the record of a send. Their tags must match those of `SendRecord` in the
+/// The fields that a command needs from the record of a job. Their tags must match those of `JobRecord` in the
 /// feature folder `sends`, which documents all fields.
 #[derive(Message)]
-pub(super) struct WaitingSend {
+pub(super) struct WaitingJob {
     #[prost(message, required, tag = "1")]
     command: StoredCommand,
     #[prost(message, required, tag = "2")]
@@ -48,26 +48,26 @@ pub(super) struct WaitingSend {
     /// `None` for a dead letter. The time itself is not decoded.
     #[prost(message, optional, tag = "4")]
     due: Option<()>,
-    /// The offset of the effect that created the send; `None` if that effect was also the last to write the record.
+    /// The offset of the effect that created the job; `None` if that effect was also the last to write the record.
     #[prost(uint64, optional, tag = "8")]
     sent_at: Option<u64>,
     #[prost(message, optional, boxed, tag = "15")]
     cause: Option<Box<Cause>>,
-    /// Set if the send belongs to a *series*: one command that one transaction has sent for several due times. This is
+    /// Set if the job belongs to a *series*: one command that one transaction has sent for several due times. This is
     /// the cause of that series.
     #[prost(message, optional, boxed, tag = "16")]
     series: Option<Box<Cause>>,
     #[prost(bool, tag = "27")]
     knows_tenants: bool,
-    /// Set if the send recurs. The calendar itself is not decoded.
+    /// Set if the job recurs. The calendar itself is not decoded.
     #[prost(message, optional, tag = "32")]
     schedule: Option<()>,
     #[prost(bool, tag = "36")]
     is_for_other_tenant: bool,
 }
 
-impl WaitingSend {
-    /// The principal who may read the status of this send.
+impl WaitingJob {
+    /// The principal who may read the status of this job.
     pub(super) fn into_owner(self) -> Option<String> {
         let principal = self.context.principal?;
         if principal.is_empty() || self.is_for_other_tenant { None } else { Some(principal) }
@@ -77,8 +77,8 @@ impl WaitingSend {
 /// Replaces the names in `sends` by the stored ones, which have the tenant. Returns the conditions under which they
 /// are right.
 ///
-/// A send that an earlier release has stored without its tenant keeps that name, and only its tenant reaches it. If it
-/// has no tenant at all, a tenant may mean it or not. So that name is refused, except to the send itself, whose
+/// A job that an earlier release has stored without its tenant keeps that name, and only its tenant reaches it. If it
+/// has no tenant at all, a tenant may mean it or not. So that name is refused, except to the job itself, whose
 /// id is then `running`.
 pub(crate) async fn give_owners(
     node: &NodeContext,
@@ -100,7 +100,7 @@ pub(crate) async fn give_owners(
         };
         let tenant = tenant.or(context.tenant.as_deref());
 
-        let plain = read::<WaitingSend>(&*node.journal, &key(name)).await?;
+        let plain = read::<WaitingJob>(&*node.journal, &key(name)).await?;
         let owner = plain.as_ref().and_then(|(_, waiting)| waiting.context.tenant.as_deref());
         let is_in_doubt = plain
             .as_ref()
@@ -134,13 +134,13 @@ pub(crate) async fn give_owners(
     Ok(conditions)
 }
 
-/// True if any tenant has a send `name`.
+/// True if any tenant has a job `name`.
 async fn is_of_a_tenant(node: &NodeContext, name: &str) -> Result<bool, Fault> {
     let prefix = key(&owned_name(name, ""));
     Ok(!node.journal.records(prefix.as_str(), prefix.as_str(), 1).await?.records.is_empty())
 }
 
-/// Refuses a transaction that has two different commands under one name, or a send and a schedule, so that the first
+/// Refuses a transaction that has two different commands under one name, or a job and a schedule, so that the first
 /// can never run.
 pub(crate) fn check_commands(sends: &[StagedSend]) -> Result<(), Fault> {
     // Maps each name to the command that was last sent under it, and to whether that recurs.
@@ -169,7 +169,7 @@ pub(crate) fn check_commands(sends: &[StagedSend]) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Compares the named `sends` of a transaction with the recorded sends of those names. Returns the causes of the sends
+/// Compares the named `sends` of a transaction with the recorded jobs of those names. Returns the causes of the jobs
 /// that the transaction postpones.
 ///
 /// It refuses to replace a different command, unless that is `running`: the command whose handler is running. So a
@@ -180,17 +180,17 @@ pub(crate) async fn check_replaced(
     sends: &[StagedSend],
     running: Option<&str>,
 ) -> Result<Replaced, Fault> {
-    // A job's handler without a `Tx` cannot send, so it calls another command to make its next send. `running` is then
-    // that other command, and the job's own command is not known here. So assume that any recorded send may be the
-    // job's own.
+    // A work item's handler without a `Tx` cannot send, so it calls another command to make its next job. `running` is
+    // then that other command, and the item's own command is not known here. So assume that any recorded job may be the
+    // item's own.
     let is_called_by_handler =
-        CurrentJob::of_call(&*node.journal, context).is_some_and(|job| job.is_handler());
+        CurrentWork::of_call(&*node.journal, context).is_some_and(|work| work.is_handler());
     let is_running =
         |command: &str| running.is_some_and(|running| running == command || is_called_by_handler);
 
     let mut causes = BTreeMap::new();
     for (name, command) in replacements(sends) {
-        let Some((offset, waiting)) = read::<WaitingSend>(&*node.journal, &key(name)).await? else {
+        let Some((offset, waiting)) = read::<WaitingJob>(&*node.journal, &key(name)).await? else {
             continue;
         };
         let lost = waiting.command.name;
@@ -220,7 +220,7 @@ pub(crate) async fn check_replaced(
         if is_postponed {
             let mut cause = waiting.cause.or(waiting.series).unwrap_or_default();
             cause.offset = cause.offset.or(waiting.sent_at).or(Some(offset.0));
-            // If the recorded send has itself replaced another, the cause of that older send is kept.
+            // If the recorded job has itself replaced another, the cause of that older job is kept.
             let first_cause = cause.replaced.take().unwrap_or(cause);
             causes.insert(name.clone(), first_cause);
         }
@@ -254,10 +254,10 @@ fn name_of_schedule(send: &StagedSend) -> Option<&String> {
     }
 }
 
-/// For each name in `sends`, the command that replaces the recorded send of that name.
+/// For each name in `sends`, the command that replaces the recorded job of that name.
 ///
-/// The command is `None` if the transaction removes the recorded send. That holds even if a new send of the same name
-/// follows the `unsend`, since the new send then replaces nothing.
+/// The command is `None` if the transaction removes the recorded job. That holds even if a new job of the same name
+/// follows the `unsend`, since the new job then replaces nothing.
 fn replacements(sends: &[StagedSend]) -> BTreeMap<&String, &str> {
     let mut by_name = HashMap::new();
     for send in sends {

@@ -1,17 +1,17 @@
-//! Keeps a send whose status a route serves from replacing the send or the kept status of another principal.
+//! Keeps a job whose status a route serves from replacing the job or the kept status of another principal.
 
 use catga_vocabulary::{Condition, Context, Fault, StagedSend, StreamName};
 use prost::Message;
 
-use super::names::{WaitingSend, key};
+use super::names::{WaitingJob, key};
 use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::stored::read;
 
-/// The key prefix of the statuses of sends that have not ended.
+/// The key prefix of the statuses of jobs that have not ended.
 pub(crate) const OPEN: &str = "catga.agenda/send-open/";
 
-/// The key prefix of the statuses of sends that have ended.
+/// The key prefix of the statuses of jobs that have ended.
 pub(crate) const ENDED: &str = "catga.agenda/send-ended/";
 
 /// The fields that a command needs from a status. Their tags must match those of `KeptStatus` in the feature folder
@@ -58,7 +58,7 @@ async fn owner_of(
 ) -> Result<Option<String>, Fault> {
     let open_key = StreamName::from_stored([OPEN, name].concat());
     let ended_key = StreamName::from_stored([ENDED, name].concat());
-    let send = read_guarded::<WaitingSend>(node, key(name), conditions).await?;
+    let send = read_guarded::<WaitingJob>(node, key(name), conditions).await?;
     if let Some(send) = send {
         return Ok(send.into_owner());
     }

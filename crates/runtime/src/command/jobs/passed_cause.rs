@@ -6,10 +6,10 @@
 //!
 //! The cause is stored in one of two places:
 //!
-//! - Some effects have no caller to answer, such as those of subscribers and sends. The cause then takes the place of
+//! - Some effects have no caller to answer, such as those of subscribers and jobs. The cause then takes the place of
 //!   the answer.
-//! - An effect that answers another application's job needs its answer. Its cause goes into an [`Annotation`], a text
-//!   that the journal keeps beside the answer.
+//! - An effect that answers another application's work item needs its answer. Its cause goes into an [`Annotation`], a
+//!   text that the journal keeps beside the answer.
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use catga_engine::{Effect, RecordWrite, RecordedAnswer};
@@ -18,7 +18,7 @@ use catga_vocabulary::{EventMeta, Fault, FaultCode, Offset};
 use prost::Message;
 
 use super::cause::Cause;
-use super::remote_cause::{CauseOfJob, RemoteCause};
+use super::remote_cause::{CauseOfWork, RemoteCause};
 
 /// The prefix of a cause that is recorded as an answer. No real answer can be mistaken for it, since neither JSON nor
 /// MessagePack begins with the byte `0xc1`.
@@ -40,7 +40,7 @@ impl PassedCause {
         RecordedAnswer::Reply([MARK, &cause.encode_to_vec()].concat().into())
     }
 
-    /// Encodes `cause` as the annotation of an effect that answers a job of another application.
+    /// Encodes `cause` as the annotation of an effect that answers a work item of another application.
     ///
     /// Returns `None` if the events of that effect begin a new chain.
     pub(crate) fn annotation(cause: &Cause) -> Option<RecordWrite> {
@@ -86,8 +86,8 @@ impl PassedCause {
             return Ok(None);
         };
         let at_ms = meta.at.as_millis();
-        let job = CauseOfJob { cause, began_ms: at_ms, recorded_ms: at_ms, ..Default::default() };
-        job.to_remote(journal).await.map(Some)
+        let work = CauseOfWork { cause, began_ms: at_ms, recorded_ms: at_ms, ..Default::default() };
+        work.to_remote(journal).await.map(Some)
     }
 }
 
@@ -101,5 +101,5 @@ fn from_answer(payload: &[u8]) -> Option<Cause> {
 fn from_annotation(annotation: Annotation) -> Option<Cause> {
     let encoded = BASE64.decode(annotation.0).ok()?;
     let remote = RemoteCause::decode(&*encoded).ok()?;
-    Some(Cause::of_remote_job(remote))
+    Some(Cause::of_remote_work(remote))
 }

@@ -1,5 +1,5 @@
-//! Translates a [cause](super::cause), the event or command that has led to a job, for another application. There the
-//! cause decides which events a saga gets from before its own start.
+//! Translates a [cause](super::cause), the event or command that has led to a work item, for another application. There
+//! the cause decides which events a saga gets from before its own start.
 //!
 //! Suppose a step of a saga calls another application, and an outage delays that call by an hour. The saga that the
 //! call begins must still get the events of that hour. Otherwise the outage would decide which events a saga gets.
@@ -8,7 +8,7 @@
 //! events *count*, which means that the saga gets them. Where wall times cannot decide, an event is *in doubt*: the
 //! saga pauses until an operator decides.
 //!
-//! A *chain* is a sequence of subscribers, sends, calls and sagas, each of which leads to the next. A new *round*
+//! A *chain* is a sequence of subscribers, jobs, calls and sagas, each of which leads to the next. A new *round*
 //! begins when a chain repeats itself, as with a command that sends itself each month.
 
 use std::mem::take;
@@ -67,18 +67,18 @@ pub(crate) enum EarlierEvent {
     TooEarly,
 }
 
-/// The input for a [`RemoteCause`]: what a job or a call knows about its cause without reading the journal.
+/// The input for a [`RemoteCause`]: what a work item or a call knows about its cause without reading the journal.
 /// [`to_remote`](Self::to_remote) reads the rest.
 #[derive(Default)]
-pub(crate) struct CauseOfJob {
+pub(crate) struct CauseOfWork {
     pub(crate) cause: Cause,
-    /// The wall time at which the job began. It serves as the time of the cause unless an earlier time is found.
+    /// The wall time at which the work item began. It serves as the time of the cause unless an earlier time is found.
     pub(crate) began_ms: u64,
     /// The fallback for the start of a new round, as a wall time. Used if `recorded_at` is `None`, or its effect has no
     /// events.
     pub(crate) recorded_ms: u64,
-    /// The offset of the effect that has recorded the job. If a new round must begin and that effect has events, the
-    /// round begins at their wall time, so that they count.
+    /// The offset of the effect that has recorded the work item. If a new round must begin and that effect has events,
+    /// the round begins at their wall time, so that they count.
     pub(crate) recorded_at: Option<u64>,
     /// See [`RemoteCause::answered_at`].
     pub(crate) answered_at: Option<u64>,
@@ -88,7 +88,7 @@ pub(crate) struct CauseOfJob {
     pub(crate) is_repeated: bool,
 }
 
-impl CauseOfJob {
+impl CauseOfWork {
     /// Translates the offsets and versions of the cause into wall times, by reading the events that they name.
     pub(crate) async fn to_remote(&self, journal: &dyn Journal) -> Result<RemoteCause, Fault> {
         let cause = &self.cause;
@@ -184,7 +184,7 @@ impl RemoteCause {
     }
 
     /// Adapts the cause of a call that goes to an ordinary handler rather than a saga. That handler runs at `now_ms`,
-    /// and may begin sagas by its sends.
+    /// and may begin sagas by its jobs.
     ///
     /// A round begins at `now_ms` if the handler may have run for this chain before. The sagas of that earlier run may
     /// have received events, and a handler's answer does not list them.
@@ -238,7 +238,7 @@ async fn events_at(
         _ => return Ok(Vec::new()),
     };
     // With an index, the scan reads only this effect. A page would search on if the effect has no events, through as
-    // many as 16,000 later effects for each send of a backlog.
+    // many as 16,000 later effects for each job of a backlog.
     let mut scan = EventScan::default();
     scan.at = Offset(offset.0 - 1);
     scan.index = Some(0);

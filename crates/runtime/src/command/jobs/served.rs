@@ -1,10 +1,10 @@
-//! Remembers the sends whose status a route of this node serves. Such a send must keep its status, or the route would
+//! Remembers the jobs whose status a route of this node serves. Such a job must keep its status, or the route would
 //! say that it does not exist as soon as it has ended.
 
 use catga_vocabulary::split_owner;
 use parking_lot::RwLock;
 
-/// The sends whose status is served.
+/// The jobs whose status is served.
 #[derive(Debug, Default)]
 pub(crate) struct ServedStatuses(RwLock<Vec<Served>>);
 
@@ -24,7 +24,7 @@ impl ServedStatuses {
         }
     }
 
-    /// True if a route serves the send of `command` that is stored under `name`.
+    /// True if a route serves the job of `command` that is stored under `name`.
     pub(crate) fn has(&self, command: &str, name: &str) -> bool {
         let is_match = |served: &Served| {
             served.command == command && fits(&served.pattern, split_owner(name).0)

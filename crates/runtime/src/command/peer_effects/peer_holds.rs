@@ -1,7 +1,7 @@
 //! Keeps a [hold](crate::command::read_models::Holds) on the leader while a balanced follower runs a handler again.
 //!
-//! A job or a subscriber stays on its follower after a conflict. Its turn there delays only the effects of that node,
-//! so the leader delays those of all other nodes.
+//! A work item or a subscriber stays on its follower after a conflict. Its turn there delays only the effects of that
+//! node, so the leader delays those of all other nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 //! Suppose that a handler records `order.placed` version 3, which has no [registration](super::registrations) yet. A
 //! registration is the record that tells all nodes about a new schema. The gate waits until the [survey](super::survey)
 //! has asked the members for their releases. The schema is *held back* if a member cannot read it and an older node can
-//! do the work instead. While it is held back, a job waits, and a command fails here so that the older node can run it.
-//! If it is not held back, the gate writes the registration and lets the effect pass.
+//! do the work instead. While it is held back, a work item waits, and a command fails here so that the older node can
+//! run it. If it is not held back, the gate writes the registration and lets the effect pass.
 //!
 //! The gate also rejects events for streams that belong to another application or shard.
 
@@ -31,13 +31,13 @@ const PUBLISH_RETRY_WAIT: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct Unregistered<'a>(&'a Schema);
 
-/// The kind of work that wants to record the events. While their schema is held back, a caller gets a fault and a job
-/// waits.
+/// The kind of work that wants to record the events. While their schema is held back, a caller gets a fault and a work
+/// item waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writer {
     /// A command or a published event, whose caller is waiting.
     Caller,
-    /// A send, a saga or a subscriber, which can wait.
+    /// A job, a saga or a subscriber, which can wait.
     Job,
 }
 
@@ -125,7 +125,7 @@ impl ReleaseGate {
         self.admit_copied(events).await
     }
 
-    /// Waits until a job may record `events`. They may be copies of the events of another application.
+    /// Waits until a work item may record `events`. They may be copies of the events of another application.
     pub(crate) async fn admit_copied(&self, events: &[NewEvent]) -> Result<(), Fault> {
         if !self.releases.has_unregistered() {
             return Ok(());
@@ -218,7 +218,7 @@ impl ReleaseGate {
                 // will then run again at the new leader.
                 (Some(assessment), Some(_))
                     if as_leader && assessment.failed_transfer.is_none() => {}
-                // Only jobs wait for the upgrade. Waiting commands would use up `limits.in_flight`.
+                // Only work items wait for the upgrade. Waiting commands would use up `limits.in_flight`.
                 (_, Some(_)) if writer == Writer::Job => {}
                 (_, Some(held)) => return Err(held_back(held)),
             }

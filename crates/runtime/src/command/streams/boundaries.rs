@@ -18,7 +18,7 @@ use crate::command::streams::retention_queue::RetentionQueue;
 /// deleted.
 ///
 /// The key is under `catga.agenda/` so that a follower can forward an effect with a condition on it. A leader accepts
-/// such conditions only for a fixed list of prefixes (see `is_of_job_or_subscriber`), and that prefix is one of them.
+/// such conditions only for a fixed list of prefixes (see `is_of_background_work`), and that prefix is one of them.
 pub(crate) fn ended_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored(["catga.agenda/ended/", stream.as_str()].concat())
 }

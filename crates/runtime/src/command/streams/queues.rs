@@ -298,7 +298,7 @@ impl Drop for StreamPermit {
 
         while let Some(next) = queue.waiting.pop_front() {
             if !next.is_closed() {
-                // The lock is released before the send. If the next command gives up just now, the send fails and drops
+                // The lock is released before the job. If the next command gives up just now, the job fails and drops
                 // the new permit. That runs this function again, which passes the permit on.
                 drop(by_stream);
                 let _ = next.send(self.queues.permit(&self.stream));

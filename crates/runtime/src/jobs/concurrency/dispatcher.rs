@@ -1,8 +1,8 @@
-//! Starts one command's sends that have a concurrency limit, and notices when each has ended. The sends wait in
-//! [lanes](super::lanes), one queue for each key, which choose the next send to start. Each entry of a lane stands for
-//! a *pointer*, the record in the journal that says when a send is due.
+//! Starts one command's jobs that have a concurrency limit, and notices when each has ended. The jobs wait in
+//! [lanes](super::lanes), one queue for each key, which choose the next job to start. Each entry of a lane stands for
+//! a *pointer*, the record in the journal that says when a job is due.
 //!
-//! A send counts against its limit during its attempt. If it begins a saga, it counts until that saga has ended.
+//! A job counts against its limit during its attempt. If it begins a saga, it counts until that saga has ended.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::lanes::{Entry, Lanes};
-use super::{LanePlace, LimitedSends, drive};
+use super::{LanePlace, LimitedJobs, drive};
 use crate::base::race::unless;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
-use crate::jobs::job::QUEUE;
+use crate::jobs::scheduled::QUEUE;
 use crate::scheduler::Tasks;
 use crate::scheduler::limiter::Limit;
 use crate::scheduler::pointer::{nonce_of, parse};
@@ -24,21 +24,21 @@ use crate::scheduler::slots::{Slot, Slots};
 use crate::scheduler::time::{Clock, Now, Time};
 use crate::scheduler::workers::LimitGuard;
 
-/// The most sends of one command that count against their limits at once.
+/// The most jobs of one command that count against their limits at once.
 ///
 /// In practice only open sagas can reach this number. A running attempt needs one of the scheduler's few slots, but a
-/// saga that a send has begun counts against the limit without keeping that send's slot.
+/// saga that a job has begun counts against the limit without keeping that job's slot.
 const RUNNING_MAX: usize = 100_000;
 
-/// Dispatches the limited sends of one command.
+/// Dispatches the limited jobs of one command.
 pub(super) struct Dispatcher {
     command: String,
     lanes: Mutex<Lanes>,
-    /// Notified when an entry is added to the lanes, and when a send ends.
+    /// Notified when an entry is added to the lanes, and when a job ends.
     changed: Notify,
-    /// The sends that [`try_start`](Self::try_start) has started, and whose end nothing awaits yet.
+    /// The jobs that [`try_start`](Self::try_start) has started, and whose end nothing awaits yet.
     resumed: Mutex<Vec<(Entry, oneshot::Receiver<()>)>>,
-    /// Notified when a send is added to `resumed`.
+    /// Notified when a job is added to `resumed`.
     resumed_added: Notify,
     /// The most entries that may wait in the lanes.
     waiting_max: usize,
@@ -55,7 +55,7 @@ impl Dispatcher {
             changed: Notify::new(),
             resumed: Mutex::default(),
             resumed_added: Notify::new(),
-            // Twice the limit of sends, since the lanes also have entries for sends that were replaced or removed:
+            // Twice the limit of jobs, since the lanes also have entries for jobs that were replaced or removed:
             // their pointers stay in the journal until they are due and handled.
             waiting_max: commands.node.limits.sends.saturating_mul(2),
             wall_ahead_ms: now.wall.as_millis().saturating_sub(now.journal_ms),
@@ -114,8 +114,8 @@ impl Dispatcher {
         Some(Entry { lane, can_wait: !is_urgent, order, nonce, clock, most })
     }
 
-    /// Starts sends whenever a lane has room and a slot is free. Runs until the node shuts down.
-    pub(super) async fn run(&self, runner: &Arc<Runner>, limited: &LimitedSends) {
+    /// Starts jobs whenever a lane has room and a slot is free. Runs until the node shuts down.
+    pub(super) async fn run(&self, runner: &Arc<Runner>, limited: &LimitedJobs) {
         let scheduler = &runner.scheduler;
         let slots = runner.workers.slots(&self.command);
         let work = &slots.work;
@@ -132,10 +132,10 @@ impl Dispatcher {
         running.push(Box::pin(self.await_resumed(runner, work)));
 
         loop {
-            // Wait for a slot, and poll the running sends meanwhile. `drive` never returns, so `slot` is `Some`.
+            // Wait for a slot, and poll the running jobs meanwhile. `drive` never returns, so `slot` is `Some`.
             let mut slot = unless(drive(&mut running), self.next_slot(limited, &slots)).await;
             let mut lanes = self.lanes.lock();
-            // Start sends until no slot is free, too many are running, or no lane has room.
+            // Start jobs until no slot is free, too many are running, or no lane has room.
             while slot.is_some()
                 && lanes.running() < RUNNING_MAX
                 && let Some(entry) = lanes.start_next()
@@ -147,7 +147,7 @@ impl Dispatcher {
         }
     }
 
-    /// Makes room in a lane whenever a send from [`try_start`](Self::try_start) has ended. Never returns.
+    /// Makes room in a lane whenever a job from [`try_start`](Self::try_start) has ended. Never returns.
     async fn await_resumed(&self, runner: &Arc<Runner>, work: &Work) -> Result<(), Fault> {
         let mut running = Tasks::new();
         loop {
@@ -161,13 +161,13 @@ impl Dispatcher {
         }
     }
 
-    /// Waits until a lane can start a send, and then for a slot for that send.
-    async fn next_slot(&self, limited: &LimitedSends, slots: &Slots) -> Slot {
+    /// Waits until a lane can start a job, and then for a slot for that job.
+    async fn next_slot(&self, limited: &LimitedJobs, slots: &Slots) -> Slot {
         while self.lanes.lock().peek().is_none() {
             self.changed.notified().await;
         }
 
-        // From here on, tell the supervisor that sends are waiting, so that it can report a stall. The wait above is no
+        // From here on, tell the supervisor that jobs are waiting, so that it can report a stall. The wait above is no
         // stall, since it only enforces the limits that the program has asked for.
         let _waiting = slots.waiting();
         while self.lanes.lock().running() >= RUNNING_MAX {
@@ -178,9 +178,9 @@ impl Dispatcher {
         slot
     }
 
-    /// Runs the send of `entry`, waits for the end of its saga if it begins one, and then makes room in its lane.
+    /// Runs the job of `entry`, waits for the end of its saga if it begins one, and then makes room in its lane.
     ///
-    /// `slot` is `None` if the send has run already, so that only its saga is left to wait for.
+    /// `slot` is `None` if the job has run already, so that only its saga is left to wait for.
     async fn run_entry(
         &self,
         runner: &Arc<Runner>,
@@ -214,17 +214,17 @@ impl Dispatcher {
         let scheduler = &runner.scheduler;
         let workers = &runner.workers;
 
-        // Find the pointer by the prefix of its key. The key ends with the send's name, which an entry does not store,
+        // Find the pointer by the prefix of its key. The key ends with the job's name, which an entry does not store,
         // but the time and the nonce before the name are enough.
         let time = Time::new(entry.clock, entry.order - self.shift_ms(entry.clock));
         let prefix = QUEUE.pointer(time, entry.nonce, "");
         let read = || scheduler.journal().records(prefix.as_str(), prefix.as_str(), 1);
         let (pointer, _) = scheduler.retrying(work, read).await?.records.pop()?;
-        let job = parse(pointer.as_str())?.job;
+        let name = parse(pointer.as_str())?.name;
 
         // The worker drops the guard when it has handled the pointer, which wakes `handled`.
         let (limit_guard, handled) = oneshot::channel();
-        if let Some(mailbox) = workers.open(job, &pointer, work, slot, Some(limit_guard)) {
+        if let Some(mailbox) = workers.open(name, &pointer, work, slot, Some(limit_guard)) {
             runner.spawn_worker(mailbox);
         }
         handled.await.ok()
@@ -233,7 +233,7 @@ impl Dispatcher {
     /// What must be added to a time on `clock` to get roughly the wall time.
     ///
     /// A lane sorts the pointers of all clocks together. Journal times are far smaller than wall times, so without the
-    /// shift the sends that are due at a wall time would always come last.
+    /// shift the jobs that are due at a wall time would always come last.
     fn shift_ms(&self, clock: Clock) -> u64 {
         if clock == Clock::Wall { 0 } else { self.wall_ahead_ms }
     }

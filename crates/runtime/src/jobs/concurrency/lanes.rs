@@ -1,71 +1,71 @@
-//! Decides which of one command's sends with a concurrency limit runs next. It does no I/O.
+//! Decides which of one command's jobs with a concurrency limit runs next. It does no I/O.
 //!
-//! The sends with the same key form a *lane*. Within a lane, urgent sends run first, and otherwise the send that was
-//! due first. The lanes take turns, so a customer with a thousand due sends does not hold up a customer with one.
+//! The jobs with the same key form a *lane*. Within a lane, urgent jobs run first, and otherwise the job that was
+//! due first. The lanes take turns, so a customer with a thousand due jobs does not hold up a customer with one.
 //!
-//! A send is *running* while it counts against its limit. That is during its attempt and, if it begins a saga, until
+//! A job is *running* while it counts against its limit. That is during its attempt and, if it begins a saga, until
 //! that saga has ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::scheduler::time::Clock;
 
-/// A due send. It has just enough data to find the send's pointer (the record that says when it is due) in the journal
+/// A due job. It has just enough data to find the job's pointer (the record that says when it is due) in the journal
 /// again.
 ///
 /// The order of the fields matters: entries sort by their lane, then by their urgency, and then by their time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
-    /// The hash of the send's key.
+    /// The hash of the job's key.
     pub(super) lane: u64,
-    /// False for an urgent send, which therefore sorts first.
+    /// False for an urgent job, which therefore sorts first.
     pub(super) can_wait: bool,
     /// The due time, converted to roughly the wall time so that entries on different clocks can be compared.
     pub(super) order: u64,
     pub(super) nonce: u64,
     pub(super) clock: Clock,
-    /// The send's limit: it starts only while fewer sends than this are running in its lane.
+    /// The job's limit: it starts only while fewer jobs than this are running in its lane.
     pub(super) most: u32,
 }
 
-/// The waiting and the running limited sends of one command.
+/// The waiting and the running limited jobs of one command.
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// The due sends that have not started, of all lanes.
+    /// The due jobs that have not started, of all lanes.
     waiting: BTreeSet<Entry>,
-    /// The sends that count against their limits.
+    /// The jobs that count against their limits.
     ///
     /// The value is true if the entry was added again while it was running, as happens when an operator resumes paused
-    /// sends. Such an entry is queued again when it ends, since its worker may have found the send still paused and
+    /// jobs. Such an entry is queued again when it ends, since its worker may have found the job still paused and
     /// skipped it.
     running: BTreeMap<Entry, bool>,
-    /// The lanes that are in `queue` or have a running send, by the hash of their key.
+    /// The lanes that are in `queue` or have a running job, by the hash of their key.
     lanes: BTreeMap<u64, Lane>,
-    /// The lanes that may be able to start a send, in the order of their turns.
+    /// The lanes that may be able to start a job, in the order of their turns.
     queue: VecDeque<u64>,
 }
 
 /// The state of one key.
 #[derive(Default)]
 struct Lane {
-    /// The number of sends that count against the limit.
+    /// The number of jobs that count against the limit.
     running: u32,
     /// True while the lane is in [`Lanes::queue`].
     is_queued: bool,
 }
 
 impl Lanes {
-    /// The number of waiting sends in all lanes.
+    /// The number of waiting jobs in all lanes.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// The number of running sends in all lanes.
+    /// The number of running jobs in all lanes.
     pub(super) fn running(&self) -> usize {
         self.running.len()
     }
 
-    /// Adds a due send. Adding an entry that is waiting already changes nothing.
+    /// Adds a due job. Adding an entry that is waiting already changes nothing.
     pub(super) fn add(&mut self, entry: Entry) {
         if let Some(is_repeated) = self.running.get_mut(&entry) {
             *is_repeated = true;
@@ -74,10 +74,10 @@ impl Lanes {
         }
     }
 
-    /// The entry whose turn it is, or `None` if no lane can start a send.
+    /// The entry whose turn it is, or `None` if no lane can start a job.
     ///
     /// Lanes that are empty or at their limit are removed from the front of the queue on the way. Such a lane is queued
-    /// again when it gets an entry, or when one of its sends ends.
+    /// again when it gets an entry, or when one of its jobs ends.
     pub(super) fn peek(&mut self) -> Option<Entry> {
         loop {
             let id = *self.queue.front()?;

@@ -1,8 +1,8 @@
-//! Records that an open saga counts against the concurrency limit of the send that began it.
+//! Records that an open saga counts against the concurrency limit of the job that began it.
 //!
-//! The record of a send is deleted when its saga begins, but the limit applies until that saga ends, which may be days
-//! and several leaders later. So the saga occupies a *place* in the send's lane (the sends with the same command and
-//! key). The place is a record in the journal. A node that takes over the command's sends restores its counts from
+//! The record of a job is deleted when its saga begins, but the limit applies until that saga ends, which may be days
+//! and several leaders later. So the saga occupies a *place* in the job's lane (the jobs with the same command and
+//! key). The place is a record in the journal. A node that takes over the command's jobs restores its counts from
 //! these records.
 
 use catga_journal::Journal;
@@ -12,7 +12,7 @@ use prost::Message;
 use super::lanes::Entry;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::jobs::SendRecord;
+use crate::jobs::JobRecord;
 use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
@@ -22,7 +22,7 @@ pub(crate) struct LanePlace {
     /// The hash of the key that the program has passed to `.concurrency(key, n)`.
     #[prost(fixed64, tag = "1")]
     lane: u64,
-    /// The send's random nonce, which tells the places of one command apart.
+    /// The job's random nonce, which tells the places of one command apart.
     #[prost(fixed64, tag = "2")]
     nonce: u64,
     /// The key of the saga's record.
@@ -31,16 +31,16 @@ pub(crate) struct LanePlace {
 }
 
 impl LanePlace {
-    /// Adds a place to the `writes` that begin `saga`, if `send` has a limit.
-    pub(crate) fn occupy(send: &SendRecord, saga: &StreamName, writes: &mut Writes) {
-        if let Some(limit) = send.limit {
-            let place = Self { lane: limit.lane, nonce: send.nonce, saga: saga.to_string() };
-            writes.put(key(&send.command.name, send.nonce), encode(&place));
+    /// Adds a place to the `writes` that begin `saga`, if `job` has a limit.
+    pub(crate) fn occupy(job: &JobRecord, saga: &StreamName, writes: &mut Writes) {
+        if let Some(limit) = job.limit {
+            let place = Self { lane: limit.lane, nonce: job.nonce, saga: saga.to_string() };
+            writes.put(key(&job.command.name, job.nonce), encode(&place));
         }
     }
 
     /// Reads the places of `command`, and returns an [`Entry`] for each. These entries only count against the limits:
-    /// their sends have run already, so only `lane` and `nonce` are set.
+    /// their jobs have run already, so only `lane` and `nonce` are set.
     pub(super) async fn read_all(
         journal: &dyn Journal,
         command: &str,
@@ -54,9 +54,9 @@ impl LanePlace {
         Ok(entries)
     }
 
-    /// Waits until the saga of the send with `nonce` has ended, and removes its place.
+    /// Waits until the saga of the job with `nonce` has ended, and removes its place.
     ///
-    /// Returns at once if there is no such place, because the send has begun no saga.
+    /// Returns at once if there is no such place, because the job has begun no saga.
     pub(super) async fn vacate_after_saga(
         scheduler: &Scheduler,
         command: &str,

@@ -1,7 +1,7 @@
-//! Lists sends in the order in which they are due.
+//! Lists jobs in the order in which they are due.
 //!
-//! The listing reads the [pointers](crate::scheduler::pointer) of the sends, which the journal keeps sorted by time for
-//! each clock. A pointer also names its command. So the records of only a few more sends than a page has are read.
+//! The listing reads the [pointers](crate::scheduler::pointer) of the jobs, which the journal keeps sorted by time for
+//! each clock. A pointer also names its command. So the records of only a few more jobs than a page has are read.
 //!
 //! A [downtime](crate::scheduler::downtime) brings timers forward without changing their keys. The timers that it has
 //! moved by the same time keep their order, so each such cohort has a scan of its own.
@@ -14,8 +14,8 @@ use catga_vocabulary::{Fault, StreamName, Timestamp};
 
 use super::{SendFilter, SendStatus, Sends};
 use crate::Listing;
-use crate::jobs::job::QUEUE;
-use crate::jobs::stored::StoredSend;
+use crate::jobs::scheduled::QUEUE;
+use crate::jobs::stored::StoredJob;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::listing::RecordScan;
 use crate::scheduler::time::{Clock, Time};
@@ -26,26 +26,26 @@ const POINTERS_MAX: usize = 20_000;
 /// The most records that one scan reads in vain, as for the pointers of cancelled reminders.
 const MISSES_MAX: usize = 2000;
 
-/// The place of a send in the listing.
+/// The place of a job in the listing.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// The wall time at which the send is due.
+    /// The wall time at which the job is due.
     due_ms: i128,
-    /// `NONCE/NAME`, the end of the key of its pointer. It orders the sends of one millisecond.
+    /// `NONCE/NAME`, the end of the key of its pointer. It orders the jobs of one millisecond.
     tail: String,
 }
 
 /// Where a page begins. As text it is `WALL_AHEAD_MS/LISTED_MS/DUE_MS/TAIL`.
 struct PageStart {
     /// The wall time minus the journal time, when the first page was read. Later pages use the same value, since each
-    /// node measures a slightly different one. They would otherwise repeat or skip sends.
+    /// node measures a slightly different one. They would otherwise repeat or skip jobs.
     wall_ahead_ms: i64,
     /// The wall time at which the first page was read.
     listed_ms: u64,
     first: Rank,
 }
 
-/// Collects the earliest sends from the start of a page on.
+/// Collects the earliest jobs from the start of a page on.
 struct Search<'a> {
     journal: &'a dyn Journal,
     downtimes: &'a Downtimes,
@@ -54,19 +54,19 @@ struct Search<'a> {
     /// One more than the page has: the last one begins the next page.
     wanted: usize,
     /// Sorted by rank.
-    found: Vec<FoundSend>,
-    /// The lowest rank at which a scan has reached its bound. Sends from there on may be missing in `found`.
+    found: Vec<FoundJob>,
+    /// The lowest rank at which a scan has reached its bound. Jobs from there on may be missing in `found`.
     unscanned: Option<Rank>,
 }
 
-struct FoundSend {
+struct FoundJob {
     rank: Rank,
     name: String,
-    send: StoredSend,
+    job: StoredJob,
 }
 
 impl<'a> Sends<'a> {
-    /// Lists at most `limit` sends in the order in which they are due.
+    /// Lists at most `limit` jobs in the order in which they are due.
     pub(super) fn page_by_time(
         self,
         filter: &'a SendFilter,
@@ -103,8 +103,8 @@ impl<'a> Sends<'a> {
 
             let next = search.end().map(|rank| search.start.text_at(rank));
             let mut listing = Listing { items: Vec::new(), next };
-            for FoundSend { name, send, .. } in search.found.into_iter().take(limit) {
-                listing.items.push(self.status(&name, send, downtimes).await?);
+            for FoundJob { name, job, .. } in search.found.into_iter().take(limit) {
+                listing.items.push(self.status(&name, job, downtimes).await?);
             }
             Ok(listing)
         })
@@ -154,7 +154,7 @@ impl Rank {
 }
 
 impl Search<'_> {
-    /// Adds the earliest sends on `clock` whose rank is brought forward by `downtime_ms`.
+    /// Adds the earliest jobs on `clock` whose rank is brought forward by `downtime_ms`.
     async fn scan(&mut self, clock: Clock, downtime_ms: u64) -> Result<(), Fault> {
         let prefix = QUEUE.prefix(clock);
         let shift_ms = self.start.shift_ms(clock) - i128::from(downtime_ms);
@@ -190,14 +190,14 @@ impl Search<'_> {
                 continue;
             }
 
-            // A send that was replaced or removed leaves its pointer behind.
+            // A job that was replaced or removed leaves its pointer behind.
             let Some((_, name)) = tail.split_once('/') else { continue };
-            if let Some(send) = StoredSend::read(self.journal, name).await?
-                && is_next_pointer(&send, name, &pointer.key)
-                && self.filter.wants(&send.record)
+            if let Some(job) = StoredJob::read(self.journal, name).await?
+                && is_next_pointer(&job, name, &pointer.key)
+                && self.filter.wants(&job.record)
             {
                 let index = self.found.partition_point(|earlier| earlier.rank < rank);
-                self.found.insert(index, FoundSend { rank, name: name.to_owned(), send });
+                self.found.insert(index, FoundJob { rank, name: name.to_owned(), job });
                 self.found.truncate(self.wanted);
             } else {
                 misses += 1;
@@ -223,9 +223,9 @@ impl Search<'_> {
     }
 }
 
-/// True if `pointer` starts the next attempt at `send`. A large send that has failed also keeps its first pointer.
-fn is_next_pointer(send: &StoredSend, name: &str, pointer: &StreamName) -> bool {
+/// True if `pointer` starts the next attempt at `job`. A large job that has failed also keeps its first pointer.
+fn is_next_pointer(job: &StoredJob, name: &str, pointer: &StreamName) -> bool {
     let is_superseded =
-        send.has_separate_failures() && send.record.pointer(name).as_ref() == Some(pointer);
-    send.has_pointer(pointer) && !is_superseded
+        job.has_separate_failures() && job.record.pointer(name).as_ref() == Some(pointer);
+    job.has_pointer(pointer) && !is_superseded
 }

@@ -1,22 +1,22 @@
-//! Says which sends a listing has, and in which order.
+//! Says which jobs a listing has, and in which order.
 
 use catga_vocabulary::{Context, Timestamp};
 
-use crate::jobs::SendRecord;
+use crate::jobs::JobRecord;
 
-/// Selects sends for [`Sends::find`](super::Sends::find). The default selects all, in the order of their names.
+/// Selects jobs for [`Sends::find`](super::Sends::find). The default selects all, in the order of their names.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SendFilter {
-    /// Only the sends of this command.
+    /// Only the jobs of this command.
     pub command: Option<String>,
-    /// Only the sends of which an attempt has failed, and which are still retried.
+    /// Only the jobs of which an attempt has failed, and which are still retried.
     pub is_failing: bool,
-    /// Lists the sends in the order in which they are due. That leaves out dead letters, which are never due.
+    /// Lists the jobs in the order in which they are due. That leaves out dead letters, which are never due.
     pub is_by_time: bool,
-    /// Only the sends that are due at this time or later. It implies `is_by_time`.
+    /// Only the jobs that are due at this time or later. It implies `is_by_time`.
     pub since: Option<Timestamp>,
-    /// Only the sends that are due before this time. It implies `is_by_time`.
+    /// Only the jobs that are due before this time. It implies `is_by_time`.
     pub until: Option<Timestamp>,
 }
 
@@ -30,7 +30,7 @@ impl SendFilter {
     }
 
     /// True if `record` passes all but the times, and belongs to the tenant of the current call, if that has one.
-    pub(super) fn wants(&self, record: &SendRecord) -> bool {
+    pub(super) fn wants(&self, record: &JobRecord) -> bool {
         let tenant = Context::current().tenant;
         let is_own = tenant.is_none() || record.context.tenant.as_deref() == tenant.as_deref();
         let is_failing = record.failures.attempts > 0 && !record.is_dead_letter();

@@ -13,9 +13,9 @@ use super::recurrence::{Period, Recurrence};
 use super::rule::{Rule, Times};
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::command::jobs::SendOrigin;
+use crate::command::jobs::JobOrigin;
 use crate::command::stored::decode;
-use crate::jobs::{SendRecord, key};
+use crate::jobs::{JobRecord, key};
 use crate::scheduler::time::{Clock, Now};
 
 /// The most rules that a schedule keeps, each with occurrences that are due.
@@ -26,7 +26,7 @@ const WAIT_MAX_MS: u64 = 36_525 * 86_400_000;
 
 /// The schedule that a transaction changes.
 struct Former {
-    record: SendRecord,
+    record: JobRecord,
     schedule: Recurrence,
     stage: Stage,
 }
@@ -51,14 +51,14 @@ pub fn check_schedule(command: &str, staged: &StagedSchedule) -> Result<(), Faul
     Rule::of(&staged.calendar).map(drop).map_err(|why| invalid(command, &why))
 }
 
-/// Adds the schedule `name` to `writes`. `record` has its command and its options, as for a send that is due at the
+/// Adds the schedule `name` to `writes`. `record` has its command and its options, as for a job that is due at the
 /// wall time zero.
 pub(in crate::jobs) fn stage(
     commands: &Commands,
     name: &str,
-    mut record: SendRecord,
+    mut record: JobRecord,
     staged: &StagedSchedule,
-    sender: &SendOrigin<'_>,
+    sender: &JobOrigin<'_>,
     writes: &mut Writes,
 ) -> Result<(), Fault> {
     let command = record.command.name.clone();
@@ -85,7 +85,7 @@ pub(in crate::jobs) fn stage(
 }
 
 /// Fails if the command is a saga whose occurrences could overlap.
-fn check_saga(commands: &Commands, record: &SendRecord) -> Result<(), String> {
+fn check_saga(commands: &Commands, record: &JobRecord) -> Result<(), String> {
     let Some(catalog) = commands.catalog.get().and_then(Weak::upgrade) else { return Ok(()) };
     if !catalog.is_saga(&record.command.name) {
         return Ok(());
@@ -100,7 +100,7 @@ fn check_saga(commands: &Commands, record: &SendRecord) -> Result<(), String> {
 
 /// The state of the schedule after the transaction.
 fn recurrence_of(
-    record: &SendRecord,
+    record: &JobRecord,
     staged: &StagedSchedule,
     former: Option<&Former>,
 ) -> Result<Recurrence, String> {
@@ -166,13 +166,13 @@ fn first_occurrence(schedule: &Recurrence, now: Timestamp) -> Result<Timestamp, 
 }
 
 /// Lets the due occurrence `former` go on in `record`, with its attempts.
-fn carry_over(former: SendRecord, record: &mut SendRecord, schedule: &mut Recurrence) {
-    if former.job.is_some() {
+fn carry_over(former: JobRecord, record: &mut JobRecord, schedule: &mut Recurrence) {
+    if former.remote.is_some() {
         let next_command = std::mem::replace(&mut record.command, former.command);
         schedule.next_command = Some(Box::new(next_command));
         record.written_in = 0;
     }
-    record.job = former.job;
+    record.remote = former.remote;
     record.failures = former.failures;
     record.due = former.due;
     record.sent_at = former.sent_at;
@@ -182,17 +182,17 @@ impl Former {
     fn find(
         commands: &Commands,
         name: &str,
-        sender: &SendOrigin<'_>,
+        sender: &JobOrigin<'_>,
     ) -> Result<Option<Self>, Fault> {
         let stored = sender.replaced.and_then(|replaced| replaced.schedules.get(name));
         let Some(stored) = stored else { return Ok(None) };
-        let mut record: SendRecord = decode(&key(name), stored)?;
+        let mut record: JobRecord = decode(&key(name), stored)?;
         let Some(schedule) = record.schedule.take() else { return Ok(None) };
 
         // An operator can make an occurrence due before its time, which takes it off the wall clock.
         let is_waiting = record.context.occurrence_ms > Now::of(commands).wall.as_millis()
             && record.due.is_some_and(|due| due.clock() == Clock::Wall);
-        let stage = if sender.is_job && sender.origin == record.id {
+        let stage = if sender.is_joined && sender.origin == record.id {
             Stage::Ending
         } else if is_waiting {
             Stage::Waiting

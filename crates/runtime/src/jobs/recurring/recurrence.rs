@@ -1,4 +1,4 @@
-//! The part of a send's record that makes it recur.
+//! The part of a job's record that makes it recur.
 
 use catga_vocabulary::{Missed, Timestamp};
 use prost::{Enumeration, Message};
@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::rule::{Rule, Times};
 use crate::command::stored::StoredCommand;
 
-/// The rule and the next occurrence of a send that `tx.schedule` has made.
+/// The rule and the next occurrence of a job that `tx.schedule` has made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SendSchedule {

@@ -1,4 +1,4 @@
-//! Decides which occurrence a schedule sends next when it is behind, and updates the schedule's record after a pause or
+//! Decides which occurrence a schedule jobs next when it is behind, and updates the schedule's record after a pause or
 //! an *edit*: a new release that changes the cron expression. It only changes the record in memory;
 //! [`firing`](super::firing) commits it.
 //!

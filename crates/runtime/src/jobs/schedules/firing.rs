@@ -9,8 +9,8 @@
 //! | wall clock not confirmed | asks the other members | they confirm the clock |
 //! | record out of date | commits the [updated record](super::catch_up) | the effect has a verdict |
 //! | paused, or not due | sleeps | the time comes, or the record or a pause changes |
-//! | previous occurrence not ended | waits | its send has run or is a dead letter, and its saga has ended |
-//! | due | commits the send and the advanced record as one effect | the effect has a verdict |
+//! | previous occurrence not ended | waits | its job has run or is a dead letter, and its saga has ended |
+//! | due | commits the job and the advanced record as one effect | the effect has a verdict |
 //! | stopped, since making the command crashes the process | raises a finding | never, in this task |
 
 use std::future::pending;
@@ -27,7 +27,7 @@ use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, StoredContext, read};
 use crate::jobs;
 use crate::jobs::policy::StoredPolicy;
-use crate::jobs::{SendRecord, SendRuntime};
+use crate::jobs::{JobRecord, JobRuntime};
 use crate::sagas::SagaId;
 use crate::scheduler::Scheduler;
 use crate::scheduler::restore::RESUMED;
@@ -38,8 +38,8 @@ use crate::{FindingCode, Pausable};
 impl CheckedSchedule {
     /// Sends the command at each occurrence. Returns only with a fault of the journal, or if the command cannot be
     /// made. The caller then runs it again after a backoff.
-    pub(in crate::jobs) async fn run(&self, sends: &SendRuntime) -> Result<(), Fault> {
-        let scheduler = &*sends.scheduler;
+    pub(in crate::jobs) async fn run(&self, jobs: &JobRuntime) -> Result<(), Fault> {
+        let scheduler = &*jobs.scheduler;
         let commands = &scheduler.commands;
         let journal = scheduler.journal();
         let key = key(&self.name);
@@ -69,7 +69,7 @@ impl CheckedSchedule {
             if !is_updated {
                 let cron = edit.former.as_ref().unwrap_or(&self.cron);
                 let next = cron.after(Timestamp::from_millis(record.upto_ms));
-                let sendable = self.wait_until_sendable(sends, &work, &record, next);
+                let sendable = self.wait_until_sendable(jobs, &work, &record, next);
                 // A change of the record or of a pause ends the wait, since it may change what is due.
                 let is_sendable = unless(changes.changed(), sendable).await.transpose()?;
                 if is_sendable != Some(true) {
@@ -91,7 +91,7 @@ impl CheckedSchedule {
             writes.append(record.writes(&key, offset));
             scheduler.commit(writes).await?;
             work.advanced();
-            sends.due_schedules.lock().remove(&self.name);
+            jobs.due_schedules.lock().remove(&self.name);
         }
     }
 
@@ -101,12 +101,12 @@ impl CheckedSchedule {
     /// Returns false if it has only slept, and the caller must check the time again.
     async fn wait_until_sendable(
         &self,
-        sends: &SendRuntime,
+        jobs: &JobRuntime,
         work: &Work,
         record: &ScheduleRecord,
         next: Option<Timestamp>,
     ) -> Result<bool, Fault> {
-        let scheduler = &*sends.scheduler;
+        let scheduler = &*jobs.scheduler;
         let commands = &*scheduler.commands;
         let pauses = &commands.pauses;
         let now = Now::of(commands);
@@ -120,13 +120,13 @@ impl CheckedSchedule {
         let due = Time::new(Clock::Wall, due_ms);
 
         // Note whether the schedule is due, so that the health can report it if it stays due for long. That does not
-        // apply while an operator has paused the command's sends.
+        // apply while an operator has paused the command's jobs.
         let is_expected = now.has_reached(due) && !pauses.is_paused(Pausable::Sends, self.command);
         work.set_waiting(is_expected);
         if is_expected {
-            sends.due_schedules.lock().insert(self.name.clone(), due.ms);
+            jobs.due_schedules.lock().insert(self.name.clone(), due.ms);
         } else {
-            sends.due_schedules.lock().remove(&self.name);
+            jobs.due_schedules.lock().remove(&self.name);
         }
 
         if !now.has_reached(due) {
@@ -150,7 +150,7 @@ impl CheckedSchedule {
         pending().await
     }
 
-    /// Waits until the previous occurrence has ended, since occurrences never overlap. Its send must have run or be a
+    /// Waits until the previous occurrence has ended, since occurrences never overlap. Its job must have run or be a
     /// dead letter, and its saga must have ended.
     ///
     /// The exception is a dead letter whose attempts have crashed the process. It keeps blocking the schedule, since
@@ -161,12 +161,11 @@ impl CheckedSchedule {
         record: &ScheduleRecord,
     ) -> Result<(), Fault> {
         let journal = scheduler.journal();
-        let saga = SagaId::new(&record.command, &record.send, None);
-        let send = jobs::key(&record.send);
-        let watch = journal.watch_records(send.as_str());
-        let blocks_schedule =
-            |send: &SendRecord| !send.is_dead_letter() || send.failures.is_by_crash;
-        while read(journal, &send).await?.is_some_and(|(_, send)| blocks_schedule(&send)) {
+        let saga = SagaId::new(&record.command, &record.job, None);
+        let job = jobs::key(&record.job);
+        let watch = journal.watch_records(job.as_str());
+        let blocks_schedule = |job: &JobRecord| !job.is_dead_letter() || job.failures.is_by_crash;
+        while read(journal, &job).await?.is_some_and(|(_, job)| blocks_schedule(&job)) {
             watch.changed().await;
         }
 
@@ -181,7 +180,7 @@ impl CheckedSchedule {
         Ok(())
     }
 
-    /// Adds the send of one occurrence to `writes`, and notes it in `record`.
+    /// Adds the job of one occurrence to `writes`, and notes it in `record`.
     ///
     /// If an operator has requested an extra occurrence, that one is sent. Otherwise [`advance`](Self::advance) chooses
     /// among the occurrences of `cron` up to `until`, and may skip them all.
@@ -202,18 +201,18 @@ impl CheckedSchedule {
 
         // After a fault the record stays as it is, so the restarted task tries this occurrence again.
         let (command, or_else) = self.commands_at(at, commands)?;
-        // The id of the send follows from the schedule and the time. The mark keeps an extra occurrence apart
+        // The id of the job follows from the schedule and the time. The mark keeps an extra occurrence apart
         // from a regular one at the same time.
         let mark = if extra.is_some() { "/extra" } else { "" };
         let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
-        let mut send = SendRecord::new(commands, &origin, command, StoredContext::default());
-        send.context.tenant.clone_from(&self.tenant);
-        send.or_else = or_else.map(Box::new);
-        send.policy = StoredPolicy::of(&self.policy, now.wall);
+        let mut job = JobRecord::new(commands, &origin, command, StoredContext::default());
+        job.context.tenant.clone_from(&self.tenant);
+        job.or_else = or_else.map(Box::new);
+        job.policy = StoredPolicy::of(&self.policy, now.wall);
         record.last_ms = Some(at.as_millis());
-        record.send = send.id.clone();
+        record.job = job.id.clone();
         self.command.clone_into(&mut record.command);
-        send.write(commands, &record.send, Some(now.ready()), writes);
+        job.write(commands, &record.job, Some(now.ready()), writes);
         record.skipped = None;
         Ok(())
     }

@@ -9,7 +9,7 @@ const MISSED_MAX: usize = 100;
 
 /// Chooses among the occurrences after `from` and up to `to`, which skips any earlier ones; `None` if there is none.
 ///
-/// `after` returns the first occurrence after a time. `is_delayed` says whether a pause of the command's sends covers
+/// `after` returns the first occurrence after a time. `is_delayed` says whether a pause of the command's jobs covers
 /// a wall time: such a pause only delays work, so [`Missed::One`] keeps its occurrences.
 pub(in crate::jobs) fn choose(
     missed: Missed,

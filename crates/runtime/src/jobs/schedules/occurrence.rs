@@ -1,7 +1,7 @@
-//! Finds the schedule that has made a send or a saga. A schedule makes one send for each *occurrence*: each time of its
+//! Finds the schedule that has made a job or a saga. A schedule makes one job for each *occurrence*: each time of its
 //! cron expression.
 //!
-//! This serves two purposes. A pause of a schedule also holds back the send of its last occurrence. And an occurrence
+//! This serves two purposes. A pause of a schedule also holds back the job of its last occurrence. And an occurrence
 //! whose saga does not succeed raises a finding about its schedule, since no caller gets its answer.
 
 use catga_vocabulary::Fault;
@@ -10,55 +10,55 @@ use super::{CheckedSchedule, ScheduleRecord, key};
 use crate::Pausable;
 use crate::base::supervisor::WorkKind;
 use crate::command::stored::read;
-use crate::jobs::SendRuntime;
+use crate::jobs::JobRuntime;
 use crate::scheduler::Scheduler;
 
-/// The latest occurrence of a schedule, while its send or its saga has not ended.
+/// The latest occurrence of a schedule, while its job or its saga has not ended.
 pub(crate) struct Occurrence<'a> {
     scheduler: &'a Scheduler,
     schedule: &'a CheckedSchedule,
-    /// The id of the occurrence's send, which is also the key of its saga.
+    /// The id of the occurrence's job, which is also the key of its saga.
     id: String,
 }
 
 impl<'a> Occurrence<'a> {
-    /// Finds the occurrence whose send has the name `id`, or whose saga has the key `id`. Returns `None` if no schedule
-    /// has made that send.
+    /// Finds the occurrence whose job has the name `id`, or whose saga has the key `id`. Returns `None` if no schedule
+    /// has made that job.
     ///
-    /// Call this only before the send or the saga has ended. Afterwards the schedule may make its next occurrence, and
+    /// Call this only before the job or the saga has ended. Afterwards the schedule may make its next occurrence, and
     /// it remembers only the latest one.
     pub(crate) async fn find(
-        sends: &'a SendRuntime,
+        jobs: &'a JobRuntime,
         command: &str,
         id: &str,
     ) -> Result<Option<Self>, Fault> {
-        let scheduler = &*sends.scheduler;
-        for schedule in sends.schedules.iter().filter(|schedule| schedule.command == command) {
+        let scheduler = &*jobs.scheduler;
+        for schedule in jobs.schedules.iter().filter(|schedule| schedule.command == command) {
             let found = read::<ScheduleRecord>(scheduler.journal(), &key(&schedule.name)).await?;
             if let Some((_, record)) = found
-                && record.send == id
+                && record.job == id
             {
-                return Ok(Some(Self { scheduler, schedule, id: record.send }));
+                return Ok(Some(Self { scheduler, schedule, id: record.job }));
             }
         }
         Ok(None)
     }
 
-    /// The wall time since which the send `id` is paused, or `None` if it is not paused.
+    /// The wall time since which the job `id` is paused, or `None` if it is not paused.
     ///
-    /// A send is paused if an operator has paused all sends of its `command`, or the schedule that has made it. If both
+    /// A job is paused if an operator has paused all jobs of its `command`, or the schedule that has made it. If both
     /// are paused, the earlier time counts.
     pub(crate) async fn paused_since_ms(
-        sends: &'a SendRuntime,
+        jobs: &'a JobRuntime,
         command: &str,
         id: &str,
     ) -> Result<Option<u64>, Fault> {
-        let pauses = &sends.scheduler.commands.pauses;
+        let pauses = &jobs.scheduler.commands.pauses;
         if !pauses.has_any() {
             return Ok(None);
         }
 
-        let occurrence = Self::find(sends, command, id).await?;
+        let occurrence = Self::find(jobs, command, id).await?;
         let record = &pauses.known.lock().record;
         let of_schedule = occurrence
             .and_then(|occurrence| record.since_ms(Pausable::Schedule, occurrence.schedule()));

@@ -26,14 +26,14 @@ pub(crate) struct ScheduleRecord {
     /// The wall time of the last occurrence that was sent.
     #[prost(uint64, optional, tag = "3")]
     pub(super) last_ms: Option<u64>,
-    /// The id of the last occurrence's send. It is also the name of that send, and the key of its saga.
+    /// The id of the last occurrence's job. It is also the name of that job, and the key of its saga.
     #[prost(string, tag = "4")]
-    pub(super) send: String,
+    pub(super) job: String,
     /// The journal's incarnation (a number that changes with each restore) when the record was created. See
     /// [`restore`](crate::scheduler::restore).
     #[prost(fixed64, tag = "5")]
     pub(crate) incarnation: u64,
-    /// The name of the command of the last send.
+    /// The name of the command of the last job.
     #[prost(string, tag = "6")]
     pub(super) command: String,
     /// The message of the finding `schedule-rejected`. It is set if the saga of the last occurrence did not succeed.
@@ -51,7 +51,7 @@ pub(crate) struct ScheduleRecord {
     /// still has unsent occurrences from before that time.
     #[prost(uint64, optional, tag = "10")]
     pub(super) edited_ms: Option<u64>,
-    /// The wall time at which an operator paused the command's sends. It is cleared once `upto_ms` has reached the end
+    /// The wall time at which an operator paused the command's jobs. It is cleared once `upto_ms` has reached the end
     /// of the pause. If another pause begins before that, this stays the start of the first pause.
     #[prost(uint64, optional, tag = "11")]
     pub(super) held_ms: Option<u64>,

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::{CheckedSchedule, PREFIX, ScheduleRecord, key};
 use crate::Pausable;
 use crate::command::commit::Writes;
-use crate::jobs::SendRuntime;
+use crate::jobs::JobRuntime;
 use crate::scheduler::Scheduler;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
@@ -28,7 +28,7 @@ pub struct ScheduleStatus {
 }
 
 /// The recorded schedules, for operators.
-pub(crate) struct Schedules<'a>(pub(crate) &'a SendRuntime);
+pub(crate) struct Schedules<'a>(pub(crate) &'a JobRuntime);
 
 impl Schedules<'_> {
     /// Lists all schedules that have a record, including those that this program does not have.
@@ -48,7 +48,7 @@ impl Schedules<'_> {
         Ok(all)
     }
 
-    /// Asks the task of the schedule `name` to send one extra occurrence now. Fails if its command's sends are paused.
+    /// Asks the task of the schedule `name` to send one extra occurrence now. Fails if its command's jobs are paused.
     ///
     /// Several requests before that occurrence is sent count as one.
     pub(crate) async fn request_extra(&self, name: &str) -> Result<(), Fault> {

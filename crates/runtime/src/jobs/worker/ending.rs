@@ -1,4 +1,4 @@
-//! Decides what remains of a send that has ended. Each end goes through [`DueSend::ending`].
+//! Decides what remains of a job that has ended. Each end goes through [`DueJob::ending`].
 //!
 //! | the end | by default | with `or_else` |
 //! |---|---|---|
@@ -6,12 +6,12 @@
 //! | a rejection | a dead letter; nothing with `keep_status` | the follow-up |
 //! | a rejection, with `ignore_rejection` | nothing | nothing |
 //! | the last failure | a dead letter | the follow-up |
-//! | a last failure that [needs an operator](DueSend::needs_operator) | a dead letter | a dead letter |
+//! | a last failure that [needs an operator](DueJob::needs_operator) | a dead letter | a dead letter |
 //! | the expiry | nothing | the follow-up |
 //!
-//! The same effect closes the [kept status](crate::jobs::kept_status), and records the event [`SendFailed`] unless there
-//! is a follow-up. A dead letter is the send's record without a due time and without a pointer, so no worker starts for
-//! it until an operator retries it.
+//! The same effect closes the [kept status](crate::jobs::kept_status), and records the event [`SendFailed`] unless
+//! there is a follow-up. A dead letter is the job's record without a due time and without a pointer, so no worker
+//! starts for it until an operator retries it.
 
 use std::time::Duration;
 
@@ -19,26 +19,26 @@ use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{EncodedRejection, Fault, FaultCode, Message, NewEvent};
 
-use super::due_send::DueSend;
+use super::due_job::DueJob;
+use crate::base::attempt_failure::{AttemptFailure, FailureKind, OwnError};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::failure_events::{SendFailed, SendFailure, failure_event};
-use crate::base::job_error::{JobError, JobErrorKind, OwnError};
 use crate::base::retry_hints::RetryHints;
 use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, derived_key};
-use crate::jobs::kept_status::{KeptStatus, SendEnd};
+use crate::jobs::kept_status::{JobEnd, KeptStatus};
 use crate::jobs::runtime::WantedAt;
-use crate::jobs::{SendRecord, follow_up, recurring};
+use crate::jobs::{JobRecord, follow_up, recurring};
 
 /// A handler with a `Tx` records a rejection in its own effect, so the node must know beforehand whether the event is
-/// wanted. It looks at most this often, and not before each such send.
+/// wanted. It looks at most this often, and not before each such job.
 pub(super) const WANTED_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Follows a rejection of the kind `Forbidden` or `Unauthenticated`.
 const NO_GRANTS: &str =
     " (a job has no grants and no credential: check the caller where it is sent)";
 
-/// How a send has ended.
+/// How a job has ended.
 #[derive(Clone, Copy)]
 pub(super) enum End<'a> {
     /// The handler has replied, or the saga has begun. `None` if the reply cannot be encoded.
@@ -46,11 +46,11 @@ pub(super) enum End<'a> {
     /// The handler has rejected the command, in the attempt that began at the watch.
     Rejected(&'a EncodedRejection, ErrorWatch),
     /// The last attempt has failed with this error, which the record's failures count already.
-    Failed(&'a JobError),
+    Failed(&'a AttemptFailure),
     Expired,
 }
 
-/// What remains of a send that has ended.
+/// What remains of a job that has ended.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Fate {
     #[default]
@@ -59,7 +59,7 @@ pub(super) enum Fate {
     DeadLetter,
 }
 
-/// What is reported about a send once its end is committed.
+/// What is reported about a job once its end is committed.
 #[derive(Default)]
 pub(super) struct Ended {
     pub(super) fate: Fate,
@@ -86,13 +86,13 @@ impl<'a> End<'a> {
     }
 }
 
-impl DueSend<'_> {
-    /// The writes for the `end` of this send. They must follow its removal, in the same effect.
+impl DueJob<'_> {
+    /// The writes for the `end` of this job. They must follow its removal, in the same effect.
     ///
     /// `records_failure` is the result of [`records_failure`](Self::records_failure).
     pub(super) fn ending(&self, end: End<'_>, records_failure: bool) -> (Writes, Ended) {
         let commands = &self.scheduler.commands;
-        let record = &self.send.record;
+        let record = &self.job.record;
         let mut writes = Writes::default();
         let follow_up = self.follow_up_of(end);
         if let Some(reason) = end.failure()
@@ -128,7 +128,7 @@ impl DueSend<'_> {
 
     /// The command that follows `end`, if the program has taken it with `or_else`.
     fn follow_up_of(&self, end: End<'_>) -> Option<&StoredCommand> {
-        let record = &self.send.record;
+        let record = &self.job.record;
         let follow_up = record.or_else.as_deref()?;
         let is_followed = match end {
             End::Replied(_) => false,
@@ -139,25 +139,25 @@ impl DueSend<'_> {
         is_followed.then_some(follow_up)
     }
 
-    /// True if no follow-up can settle the last failure: the send crashes the process, its command has become a saga, or
+    /// True if no follow-up can settle the last failure: the job crashes the process, its command has become a saga, or
     /// another application may have run it.
-    fn needs_operator(&self, error: &JobError) -> bool {
+    fn needs_operator(&self, error: &AttemptFailure) -> bool {
         matches!(error.own, Some(OwnError::Crashed | OwnError::FollowsSaga))
             || self.may_have_run_elsewhere(error)
     }
 
-    /// True if the send was passed to another application, and `error` is not the end that this has recorded for it.
-    pub(super) fn may_have_run_elsewhere(&self, error: &JobError) -> bool {
+    /// True if the job was passed to another application, and `error` is not the end that this has recorded for it.
+    pub(super) fn may_have_run_elsewhere(&self, error: &AttemptFailure) -> bool {
         let is_recorded =
-            error.kind == JobErrorKind::Permanent && error.hints().code != Some(FaultCode::Expired);
-        self.send.record.job.is_some() && !is_recorded
+            error.kind == FailureKind::Permanent && error.hints().code != Some(FaultCode::Expired);
+        self.job.record.remote.is_some() && !is_recorded
     }
 
     /// The record that stays after an `end` without a follow-up; `None` if that end leaves no dead letter.
     ///
     /// It is changed so that an operator's retry does not fail for the same reason.
-    fn dead_letter_of(&self, end: End<'_>, rejection: Option<&str>) -> Option<SendRecord> {
-        let record = &self.send.record;
+    fn dead_letter_of(&self, end: End<'_>, rejection: Option<&str>) -> Option<JobRecord> {
+        let record = &self.job.record;
         let policy = record.policy();
         let takes_rejection = policy.ignores_rejection
             || policy.keep_status_ms > 0
@@ -181,10 +181,10 @@ impl DueSend<'_> {
         }
 
         // Under the old id, a retry would find the same saga, or get the answer that another application has recorded.
-        // A send that may have run there keeps its id, since it would run a second time under a new one.
-        if own == Some(OwnError::SagaExists) || (record.job.is_some() && !may_have_run) {
-            letter.id = derived_key(&format!("{}/{}", record.id, self.send.offset));
-            letter.job = None;
+        // A job that may have run there keeps its id, since it would run a second time under a new one.
+        if own == Some(OwnError::SagaExists) || (record.remote.is_some() && !may_have_run) {
+            letter.id = derived_key(&format!("{}/{}", record.id, self.job.offset));
+            letter.remote = None;
         }
         Some(letter)
     }
@@ -196,7 +196,7 @@ impl DueSend<'_> {
             Some(code) => format!("rejected as `{code}`: "),
             None => "rejected: ".to_owned(),
         };
-        if let Ok(entry) = self.scheduler.catalog.get(&self.send.record.command.name) {
+        if let Ok(entry) = self.scheduler.catalog.get(&self.job.record.command.name) {
             let texts = &self.scheduler.node.error_texts;
             text.push_str(&texts.clean(watch, (entry.rejection)(rejection)));
             if (entry.is_forbidden)(rejection) {
@@ -206,37 +206,37 @@ impl DueSend<'_> {
         text
     }
 
-    /// Adds the writes that keep `end` as the status of the send, if it keeps one.
+    /// Adds the writes that keep `end` as the status of the job, if it keeps one.
     fn close_status(&self, end: End<'_>, writes: &mut Writes) {
-        let record = &self.send.record;
-        let Some(mut status) = KeptStatus::of(record, SendEnd::AnswerLost) else { return };
+        let record = &self.job.record;
+        let Some(mut status) = KeptStatus::of(record, JobEnd::AnswerLost) else { return };
         let node = &self.scheduler.node;
         let catalog = &self.scheduler.catalog;
         let version = catalog.get(&record.command.name).map_or(0, |entry| entry.schemas.version);
-        let may_be_saga = record.job.is_some() || catalog.is_saga(&record.command.name);
+        let may_be_saga = record.remote.is_some() || catalog.is_saga(&record.command.name);
         match end {
             // The start of a saga is reported as an empty reply, also by another application.
             End::Replied(Some(StepResult::Reply(reply))) if reply.is_empty() && may_be_saga => {
-                status.set_end(SendEnd::SagaBegun);
+                status.set_end(JobEnd::SagaBegun);
             }
             End::Replied(Some(reply)) => status.set_answer(reply, version, node),
             End::Replied(None) => {}
             End::Rejected(rejection, _) => {
                 status.set_answer(&StepResult::Rejection(rejection.clone()), version, node);
             }
-            End::Failed(_) => status.set_end(SendEnd::Dead),
-            End::Expired => status.set_end(SendEnd::Expired),
+            End::Failed(_) => status.set_end(JobEnd::Dead),
+            End::Expired => status.set_end(JobEnd::Expired),
         }
         status.close(self.name, node, writes);
     }
 
-    /// True if a failure of this send records the event [`SendFailed`]. What the node has found out about the
+    /// True if a failure of this job records the event [`SendFailed`]. What the node has found out about the
     /// subscribers within `age_max` is used again, unless a first subscriber may have come before this job was sent.
     ///
-    /// There is no event if the send has recorded one before an operator retried it, if another failure has led to the
-    /// send, or if it repeats the compensation of a saga.
+    /// There is no event if the job has recorded one before an operator retried it, if another failure has led to the
+    /// job, or if it repeats the compensation of a saga.
     pub(super) async fn records_failure(&self, age_max: Duration) -> Result<bool, Fault> {
-        let record = &self.send.record;
+        let record = &self.job.record;
         if record.is_failure_recorded
             || record.follows_failure()
             || record.compensated_saga.is_some()
@@ -245,23 +245,23 @@ impl DueSend<'_> {
         }
 
         let now = self.scheduler.node.host.now();
-        let known = *self.sends.wanted.lock();
+        let known = *self.jobs.wanted.lock();
         if let Some(WantedAt { is_wanted, at, applied }) = known
             && now.saturating_sub(at) < age_max
-            && (is_wanted || self.send.offset <= applied)
+            && (is_wanted || self.job.offset <= applied)
         {
             return Ok(is_wanted);
         }
         let applied = self.scheduler.node.journal.applied().get();
         let is_wanted =
-            (self.sends.is_failure_wanted)(&self.scheduler.commands, SendFailed::NAME).await?;
-        *self.sends.wanted.lock() = Some(WantedAt { is_wanted, at: now, applied });
+            (self.jobs.is_failure_wanted)(&self.scheduler.commands, SendFailed::NAME).await?;
+        *self.jobs.wanted.lock() = Some(WantedAt { is_wanted, at: now, applied });
         Ok(is_wanted)
     }
 
-    /// The event for the end of this send by `reason`.
+    /// The event for the end of this job by `reason`.
     fn failure_event(&self, reason: SendFailure) -> NewEvent {
-        let record = &self.send.record;
+        let record = &self.job.record;
         // The record counts only the attempts that have no answer.
         let attempts = record.failures.attempts + u32::from(reason == SendFailure::Rejected);
         let (name, name_owner) = catga_vocabulary::split_owner(self.name);

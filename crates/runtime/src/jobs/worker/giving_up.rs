@@ -1,36 +1,36 @@
-//! Ends a send that has no answer: after its last failure, or when it has expired.
+//! Ends a job that has no answer: after its last failure, or when it has expired.
 
 use std::time::Duration;
 
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::Fault;
 
-use super::due_send::DueSend;
+use super::due_job::DueJob;
 use super::ending::{End, Fate};
 use super::report::AttemptReport;
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::command::commit::Writes;
 use crate::jobs::policy::has_passed;
 use crate::jobs::remote::{self, Withdrawal};
 use crate::scheduler::time::Now;
 
-/// The wait before a send fetches the answer that its withdrawal has found.
+/// The wait before a job fetches the answer that its withdrawal has found.
 const ANSWER_WAIT: Duration = Duration::from_secs(5);
 
-impl DueSend<'_> {
-    /// Ends the send, whose last attempt has failed with `error`.
-    pub(super) async fn give_up(mut self, error: &JobError) -> Result<(), Fault> {
+impl DueJob<'_> {
+    /// Ends the job, whose last attempt has failed with `error`.
+    pub(super) async fn give_up(mut self, error: &AttemptFailure) -> Result<(), Fault> {
         let commands = &self.scheduler.commands;
         // A follow-up must not run beside a late attempt, so the other application first promises to make none.
-        if self.send.record.or_else.is_some() && self.may_have_run_elsewhere(error) {
+        if self.job.record.or_else.is_some() && self.may_have_run_elsewhere(error) {
             let withdrawal =
-                remote::withdraw(&self.sends.calls, self.name, &self.send.record, &self.context);
+                remote::withdraw(&self.jobs.calls, self.name, &self.job.record, &self.context);
             let withdrawal = Box::pin(withdrawal).await;
             match withdrawal {
-                Withdrawal::Confirmed => self.send.record.job = None,
+                Withdrawal::Confirmed => self.job.record.remote = None,
                 Withdrawal::TooLate => {
                     let due = Now::of(commands).after(ANSWER_WAIT);
-                    let writes = self.send.rewrite(commands, Some(due));
+                    let writes = self.job.rewrite(commands, Some(due));
                     return commands.committer.commit_writes(writes, &self.context).await.map(drop);
                 }
                 Withdrawal::Unanswered => {}
@@ -38,29 +38,29 @@ impl DueSend<'_> {
         }
 
         let fate = self.commit_end(End::Failed(error)).await?;
-        let report = AttemptReport::new(self.sends, self.name, &self.send.record, &self.context);
-        report.gave_up(&self.send.record.failures, &error.to_string(), fate);
+        let report = AttemptReport::new(self.jobs, self.name, &self.job.record, &self.context);
+        report.gave_up(&self.job.record.failures, &error.to_string(), fate);
         Ok(())
     }
 
-    /// Drops the send if it has expired. Returns false if it has not.
+    /// Drops the job if it has expired. Returns false if it has not.
     pub(super) async fn drop_if_expired(&self) -> Result<bool, Fault> {
-        let has_expired = has_passed(&self.scheduler.commands, self.send.record.expiry()).await;
+        let has_expired = has_passed(&self.scheduler.commands, self.job.record.expiry()).await;
         if has_expired {
             self.drop_expired().await?;
         }
         Ok(has_expired)
     }
 
-    /// Removes the send, and reports it as expired.
+    /// Removes the job, and reports it as expired.
     pub(super) async fn drop_expired(&self) -> Result<(), Fault> {
         if self.commit_end(End::Expired).await?.is_some() {
-            AttemptReport::new(self.sends, self.name, &self.send.record, &self.context).expired();
+            AttemptReport::new(self.jobs, self.name, &self.job.record, &self.context).expired();
         }
         Ok(())
     }
 
-    /// Commits the `end` of the send. Returns `None` if an attempt has committed in spite of its error, or if the send
+    /// Commits the `end` of the job. Returns `None` if an attempt has committed in spite of its error, or if the job
     /// was replaced or removed.
     async fn commit_end(&self, end: End<'_>) -> Result<Option<Fate>, Fault> {
         let commands = &self.scheduler.commands;

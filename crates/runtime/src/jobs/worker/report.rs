@@ -1,7 +1,7 @@
-//! Reports the result of an attempt at a send to the log, the metrics and the supervisor.
+//! Reports the result of an attempt at a job to the log, the metrics and the supervisor.
 //!
-//! The supervisor counts *streaks*: the attempts since the last success, over all sends of a command. A long streak is
-//! a finding even if no single send fails often, as when each failing send is soon replaced by another.
+//! The supervisor counts *streaks*: the attempts since the last success, over all jobs of a command. A long streak is
+//! a finding even if no single job fails often, as when each failing job is soon replaced by another.
 
 use std::time::Duration;
 
@@ -9,51 +9,51 @@ use catga_vocabulary::Context;
 
 use super::ending::{Ended, Fate};
 use crate::base::supervisor::{Setback, Subject};
-use crate::jobs::{SendRecord, SendRuntime};
+use crate::jobs::{JobRecord, JobRuntime};
 use crate::scheduler::failures::Failures;
 
-/// The details of a send that are needed to report one attempt. It does not borrow the send's record, since the record
+/// The details of a job that are needed to report one attempt. It does not borrow the job's record, since the record
 /// is consumed when a failure is stored.
 pub(super) struct AttemptReport<'a> {
-    sends: &'a SendRuntime,
-    /// The name of the send.
+    jobs: &'a JobRuntime,
+    /// The name of the job.
     name: &'a str,
     /// The same name if the program has chosen it; `None` if it is a generated id.
     given_name: Option<&'a str>,
-    /// The name of the send's command.
+    /// The name of the job's command.
     command: String,
     context: &'a Context,
 }
 
 impl<'a> AttemptReport<'a> {
     pub(super) fn new(
-        sends: &'a SendRuntime,
+        jobs: &'a JobRuntime,
         name: &'a str,
-        record: &SendRecord,
+        record: &JobRecord,
         context: &'a Context,
     ) -> Self {
         let given_name = (name != record.id).then_some(name);
-        Self { sends, name, given_name, command: record.command.name.clone(), context }
+        Self { jobs, name, given_name, command: record.command.name.clone(), context }
     }
 
-    /// Reports a send that was dropped because it has expired.
+    /// Reports a job that was dropped because it has expired.
     pub(super) fn expired(&self) {
-        self.sends.metrics.count_attempt("expired");
+        self.jobs.metrics.count_attempt("expired");
         tracing::warn!(
-            send = self.name,
+            job = self.name,
             command = self.command,
             correlation_id = self.context.correlation.as_deref(),
             "a send has expired, and is dropped"
         );
     }
 
-    /// Reports an attempt that has ended the send with a reply or a rejection.
+    /// Reports an attempt that has ended the job with a reply or a rejection.
     pub(super) fn answered(&self, ended: &Ended) {
         let Some(error) = ended.rejection.as_deref() else {
-            self.sends.metrics.count_attempt("done");
+            self.jobs.metrics.count_attempt("done");
             return;
         };
-        self.sends.metrics.count_attempt("rejected");
+        self.jobs.metrics.count_attempt("rejected");
         self.log_fate(ended.fate, None, error);
     }
 
@@ -61,21 +61,21 @@ impl<'a> AttemptReport<'a> {
     pub(super) fn postponed(&self, failures: &Failures, wait: Duration) {
         let are_recorded = true;
         self.extend_streaks(failures.setback(wait, are_recorded));
-        self.sends.metrics.count_attempt("postponed");
+        self.jobs.metrics.count_attempt("postponed");
     }
 
     /// Reports an attempt that has failed with `error`, and is repeated.
     ///
-    /// `is_recorded` is false if the send was gone or replaced before the failure could be recorded. The failure then
+    /// `is_recorded` is false if the job was gone or replaced before the failure could be recorded. The failure then
     /// counts only in the streaks.
     pub(super) fn failed(&self, failures: &Failures, error: &str, is_recorded: bool) {
         self.extend_streaks(failures.setback(Duration::ZERO, is_recorded));
         if !is_recorded {
             return;
         }
-        self.sends.metrics.count_attempt("failed");
+        self.jobs.metrics.count_attempt("failed");
         tracing::warn!(
-            send = self.name,
+            job = self.name,
             command = self.command,
             attempts = failures.attempts,
             error,
@@ -87,24 +87,24 @@ impl<'a> AttemptReport<'a> {
     /// Reports the last attempt, which has failed with `error`. `fate` is `None` if that could not be recorded.
     pub(super) fn gave_up(&self, failures: &Failures, error: &str, fate: Option<Fate>) {
         let mut setback = failures.setback(Duration::ZERO, fate == Some(Fate::DeadLetter));
-        // A dead letter has a finding of its own. With follow-ups, only the streak shows that all sends fail.
+        // A dead letter has a finding of its own. With follow-ups, only the streak shows that all jobs fail.
         setback.is_reported |= fate == Some(Fate::DeadLetter);
         self.extend_streaks(setback);
         if let Some(fate) = fate {
-            self.sends.metrics.count_attempt("failed");
+            self.jobs.metrics.count_attempt("failed");
             self.log_fate(fate, Some(failures.attempts), error);
         }
     }
 
-    /// Logs what remains of a send that has ended with `error`.
+    /// Logs what remains of a job that has ended with `error`.
     fn log_fate(&self, fate: Fate, attempts: Option<u32>, error: &str) {
-        let send = self.name;
+        let job = self.name;
         let command = self.command.as_str();
         let correlation_id = self.context.correlation.as_deref();
         match fate {
             Fate::Gone => {}
             Fate::FollowedUp => tracing::info!(
-                send,
+                job,
                 command,
                 attempts,
                 error,
@@ -112,7 +112,7 @@ impl<'a> AttemptReport<'a> {
                 "a send gave up: its `or_else` follows"
             ),
             Fate::DeadLetter => tracing::error!(
-                send,
+                job,
                 command,
                 attempts,
                 error,
@@ -123,20 +123,20 @@ impl<'a> AttemptReport<'a> {
     }
 
     fn extend_streaks(&self, setback: Setback<'_>) {
-        let node = &self.sends.scheduler.commands.node;
+        let node = &self.jobs.scheduler.commands.node;
         for subject in streak_subjects(&self.command, self.given_name) {
             node.supervisor.streaks.extend(subject, setback, node.host.now());
         }
     }
 }
 
-/// The streaks in which a send counts: one for all sends of its `command`, and, if a `name` is given, one for the sends
+/// The streaks in which a job counts: one for all jobs of its `command`, and, if a `name` is given, one for the jobs
 /// with that name.
 pub(super) fn streak_subjects<'a>(
     command: &'a str,
     name: Option<&'a str>,
 ) -> impl Iterator<Item = Subject<'a>> {
-    let of_command = Subject { command, step: None, send: None };
-    let of_name = name.map(|name| Subject { send: Some(name), ..of_command });
+    let of_command = Subject { command, step: None, job: None };
+    let of_name = name.map(|name| Subject { job: Some(name), ..of_command });
     std::iter::once(of_command).chain(of_name)
 }

@@ -23,12 +23,12 @@ use crate::subscribers::{recorded_subscribers, streams_with_dead_letters};
 
 /// The facts about the cluster that may block a due entry. The leader reads them before each pass over the entries.
 pub(super) struct Blockers {
-    /// True if jobs may be *held*: kept from running until an operator allows it, as after a restore. That blocks all
-    /// entries. Retention knows that a saga needs an event only once the saga waits for it, and a held saga cannot
+    /// True if work items may be *held*: kept from running until an operator allows it, as after a restore. That blocks
+    /// all entries. Retention knows that a saga needs an event only once the saga waits for it, and a held saga cannot
     /// advance to its next wait.
-    has_held_jobs: bool,
-    /// The past periods in which jobs were held. If jobs were held for two days after an entry was added, the entry's
-    /// events are kept two days longer.
+    has_held_work: bool,
+    /// The past periods in which work items were held. If items were held for two days after an entry was added, the
+    /// entry's events are kept two days longer.
     held_time: HeldTime,
     /// All members, beginning with this node.
     members: Vec<MemberProgress>,
@@ -80,7 +80,7 @@ impl Blockers {
         }
 
         Ok(Self {
-            has_held_jobs: scheduler.may_hold_jobs(),
+            has_held_work: scheduler.may_hold_work(),
             held_time: HeldTime::read(journal).await?,
             members,
             reports_unchanged,
@@ -95,7 +95,7 @@ impl Blockers {
 
     /// Returns why `entry` must wait at the journal time `now_ms`; `None` if these facts do not block the entry.
     pub(super) fn why_blocked(&self, entry: &RetentionEntry, now_ms: u64) -> Option<String> {
-        if self.has_held_jobs {
+        if self.has_held_work {
             let why = "jobs are held, and a saga may still need it; run `resume`, or start without CATGA_HOLD_JOBS";
             return Some(why.to_owned());
         }

@@ -9,8 +9,8 @@ use super::{is_separated_aggregate, separated_person};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::tenants::assignment;
-use crate::jobs::stored::StoredSend;
-use crate::jobs::{self, SendRecord};
+use crate::jobs::stored::StoredJob;
+use crate::jobs::{self, JobRecord};
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::RecordScan;
 
@@ -56,7 +56,7 @@ pub(super) async fn assign_all(commands: &Commands, tenant: &str) -> Result<u64,
 
     let mut jobs = RecordScan::new(&*commands.node.journal, jobs::PREFIX, "");
     let mut names = Vec::new();
-    while let Some(job) = jobs.next::<SendRecord>().await? {
+    while let Some(job) = jobs.next::<JobRecord>().await? {
         if job.record.is_assignable() {
             names.push(job.name);
         }
@@ -72,7 +72,7 @@ pub(super) async fn assign_job(commands: &Commands, name: &str, tenant: &str) ->
     if Box::pin(assign_jobs(commands, &[name.to_owned()], tenant)).await? > 0 {
         return Ok(());
     }
-    let job = StoredSend::read(&*commands.node.journal, name).await?;
+    let job = StoredJob::read(&*commands.node.journal, name).await?;
     if job.is_some_and(|job| job.record.context.tenant.as_deref() == Some(tenant)) {
         return Ok(());
     }
@@ -88,7 +88,7 @@ async fn assign_jobs(commands: &Commands, names: &[String], tenant: &str) -> Res
         let mut writes = Writes::default();
         let mut assigned = 0;
         for name in names {
-            if let Some(job) = StoredSend::read(journal, name).await?
+            if let Some(job) = StoredJob::read(journal, name).await?
                 && job.record.is_assignable()
             {
                 writes.append(job.assigning(commands, tenant));

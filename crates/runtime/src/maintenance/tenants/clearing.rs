@@ -13,8 +13,8 @@ use crate::command::commit::Writes;
 use crate::command::people::erase_stored;
 use crate::command::people::keys::RecordedPerson;
 use crate::command::people::shared::shared_person;
-use crate::jobs::SendRecord;
-use crate::jobs::stored::StoredSend;
+use crate::jobs::JobRecord;
+use crate::jobs::stored::StoredJob;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::conflicts::Conflicts;
@@ -30,7 +30,7 @@ pub(super) async fn discard_jobs(commands: &Commands, tenant: &str) -> Result<u6
     let mut scan = RecordScan::new(journal, jobs::PREFIX, "");
     let mut names = Vec::new();
     let mut discarded = 0;
-    while let Some(send) = scan.next::<SendRecord>().await? {
+    while let Some(send) = scan.next::<JobRecord>().await? {
         if send.record.context.tenant.as_deref() == Some(tenant) {
             names.push(send.name);
         }
@@ -50,7 +50,7 @@ async fn discard_batch(commands: &Commands, names: &[String], tenant: &str) -> R
         let mut writes = Writes::default();
         let mut discarded = 0;
         for name in names {
-            if let Some(mut send) = StoredSend::read(journal, name).await?
+            if let Some(mut send) = StoredJob::read(journal, name).await?
                 && send.record.context.tenant.as_deref() == Some(tenant)
             {
                 writes.append(send.discarding(&commands.node));
@@ -75,7 +75,7 @@ pub(super) async fn cancel_sagas(
     let mut writes = Writes::default();
     let mut open = 0_usize;
     while let Some(scanned) = scan.next::<SagaRecord>().await? {
-        let id = SagaId::of_job(&scanned.name);
+        let id = SagaId::named(&scanned.name);
         let Some(saga) = Instance::load(journal, &id).await? else { continue };
         if saga.has_ended() || saga.history.began.context.tenant.as_deref() != Some(tenant) {
             continue;

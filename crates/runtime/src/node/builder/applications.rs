@@ -81,7 +81,7 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
         assembly.wiring.inventory.add_request::<M>("import", Some(application));
         descriptions.push(MessageDescription::of::<M>());
         assembly.applications.imported.insert(TypeId::of::<M>());
-        // Add only commands to the catalog. Jobs look up their handlers there, and no job runs a query.
+        // Add only commands to the catalog. Work items look up their handlers there, and no item runs a query.
         if const { is_command::<M>() } {
             assembly.catalog.add_imported::<M>(application.to_owned());
         }
@@ -95,8 +95,9 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
             }
             // The handler needs the link to the other application, which is created together with the scheduler. So
             // register it later, along with the sagas.
-            None => assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
-                let handler = dispatch_to::<M, E>(&application, &edge_layers, &jobs.calls, metrics);
+            None => assembly.sagas.push(Box::new(move |registry, scheduling, metrics| {
+                let handler =
+                    dispatch_to::<M, E>(&application, &edge_layers, &scheduling.calls, metrics);
                 registry.insert::<M>(handler);
             })),
         }

@@ -24,7 +24,7 @@ use catga_vocabulary::{
 use self::registrar::ServiceRegistrar;
 use crate::applications::Applications;
 use crate::applications::shards::identity::ShardStart;
-use crate::applications::shards::passed_job::UnlessPassedJob;
+use crate::applications::shards::passed_work::UnlessPassedWork;
 use crate::base::context::NodeContext;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::metrics::Metrics;
@@ -41,9 +41,9 @@ use crate::history::event_lines::PortableEvents;
 use crate::jobs::schedules::CheckedSchedule;
 use crate::leases::singleton::Singleton;
 use crate::node::health::checks::Checks;
-use crate::node::jobs::Jobs;
 use crate::node::modules::ModuleParts;
 use crate::node::remote_dispatch::RemoteDispatch;
+use crate::node::scheduling::Scheduling;
 use crate::read_models::tables::TableProjector;
 use crate::subscribers::{Subscription, Subscriptions, TimeLimited};
 use crate::{SagaHook, StartFault, Wiring};
@@ -91,7 +91,7 @@ pub(crate) struct Assembly {
     pub(crate) ephemeral: Vec<RegisterEphemeral>,
     /// The commands whose handlers are on other nodes.
     pub(crate) remote: Vec<&'static str>,
-    /// The commands by name, for the jobs that run a stored command.
+    /// The commands by name, for the work items that run a stored command.
     pub(crate) catalog: Catalog,
     pub(crate) schedules: Vec<CheckedSchedule>,
     pub(crate) singletons: Vec<Singleton>,
@@ -115,7 +115,7 @@ pub(crate) struct Assembly {
 }
 
 /// Registers a handler that takes a `Tx` in three places: in `Registry` for calls on this node, in `RemoteHandlers` for
-/// commands that peers forward, and in `JoinedHandlers` for jobs.
+/// commands that peers forward, and in `JoinedHandlers` for work items.
 type RegisterDurable = Box<
     dyn FnOnce(&mut Registry, &mut RemoteHandlers, &mut JoinedHandlers, &Arc<Commands>, &Metrics)
         + Send,
@@ -125,7 +125,7 @@ type RegisterDurable = Box<
 type WrapHandler = Box<dyn FnOnce(&mut Registry) + Send>;
 
 /// Registers a saga, a remote command or an imported message. All three need the scheduler.
-type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Jobs, &Metrics) + Send>;
+type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Scheduling, &Metrics) + Send>;
 
 /// Registers a subscriber of ephemeral events.
 type RegisterEphemeral = Box<dyn FnOnce(&mut Registry, &NodeContext) + Send>;
@@ -138,13 +138,13 @@ impl Assembly {
         edge_layers: Arc<E>,
         handler_layers: Arc<H>,
     ) {
-        // Wrap the edge layers in `UnlessPassedJob`, so that a job from another shard skips them as a local job does.
-        // Without edge layers, `E` is zero-sized and needs no wrapper. The condition is constant, so the wrapper's code
-        // is then not even generated.
+        // Wrap the edge layers in `UnlessPassedWork`, so that a work item from another shard skips them as a local item
+        // does. Without edge layers, `E` is zero-sized and needs no wrapper. The condition is constant, so the
+        // wrapper's code is then not even generated.
         if const { size_of::<E>() == 0 } {
             self.make_and_register(make, edge_layers, handler_layers);
         } else {
-            self.make_and_register(make, Arc::new(UnlessPassedJob(edge_layers)), handler_layers);
+            self.make_and_register(make, Arc::new(UnlessPassedWork(edge_layers)), handler_layers);
         }
     }
 
@@ -270,8 +270,8 @@ impl Assembly {
         // A command is answered once the views of its service show its events. `M` has no service on this node, so wait
         // for all views instead.
         let views = self.wiring.all_views();
-        self.sagas.push(Box::new(move |registry, jobs, metrics| {
-            let sagas = jobs.sagas.clone();
+        self.sagas.push(Box::new(move |registry, scheduling, metrics| {
+            let sagas = scheduling.sagas.clone();
             let metrics = metrics.handler(M::NAME);
             let versions = CommandVersions::of::<M>();
             registry.insert::<M>(RemoteDispatch { sagas, edge, views, versions, metrics });

@@ -36,7 +36,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn take(mut self, mut inbox: Inbox) -> Self {
         // The code that runs an inbox is reached only through this function pointer, so a program without an inbox does
-        // not contain that code. `open_for` is passed in because it reads the records of sends and sagas, on which the
+        // not contain that code. `open_for` is passed in because it reads the records of jobs and sagas, on which the
         // code of bridges must not depend.
         inbox.run = Some(|intake| {
             Box::pin(intake.run(|intake, table| {

@@ -55,11 +55,11 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             assembly.shard = Some(own.clone());
 
             // Let the node fetch a person's encryption key from another shard. That needs the links to the shards, so
-            // it is set up later, once the jobs and their links exist.
+            // it is set up later, once the work items and their links exist.
             let shard = own.clone();
-            assembly.sagas.push(Box::new(move |_, jobs, _| {
-                let people = ShardPeople(shard, Late::of(&jobs.calls));
-                jobs.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
+            assembly.sagas.push(Box::new(move |_, scheduling, _| {
+                let people = ShardPeople(shard, Late::of(&scheduling.calls));
+                scheduling.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
             }));
 
             apply_rule(assembly, &own);
@@ -148,7 +148,7 @@ impl RequestVisitor for ShardMessages<'_> {
 }
 
 impl Assembly {
-    /// Routes each `M` to the shard of its key, both for direct calls and for jobs.
+    /// Routes each `M` to the shard of its key, both for direct calls and for work items.
     ///
     /// `own_shard` is the number of this node's shard, or `None` if the node only imports the shards. Messages for this
     /// node's shard go to the local handler. All other shards are called through their imports, inside `edge_layers`.
@@ -160,24 +160,24 @@ impl Assembly {
     ) {
         self.applications.sharded.push((M::NAME, shards.name().to_owned()));
 
-        // Only a command needs a key, since a query can ask all shards. And only a command can be run by a job.
+        // Only a command needs a key, since a query can ask all shards. And only a command can be run by a work item.
         if const { is_command::<M>() } {
             if !shards.has_key(TypeId::of::<M>()) {
                 let why = format!("the command `{}` has no key; add it with `.key(…)`", M::NAME);
                 self.wiring.faults.push(bad_shards(shards.name(), why));
             }
-            // A job has only the stored payload of its command, so the payload is decoded to find the key.
+            // A work item has only the stored payload of its command, so the payload is decoded to find the key.
             let shards = shards.clone();
             self.catalog.add_sharded::<M>(Box::new(move |payload| {
                 let command = payload.and_then(|bytes| M::Format::decode_stored::<M>(bytes).ok());
                 let owner = command.and_then(|command| shards.owner_of(&command));
-                callee_of_job(&shards, owner, own_shard)
+                callee_of_work(&shards, owner, own_shard)
             }));
         }
 
         // Direct calls get a dispatch with one handler for each shard. It replaces the handler of this node, if any.
         let shards = shards.clone();
-        self.sagas.push(Box::new(move |registry, jobs, metrics| {
+        self.sagas.push(Box::new(move |registry, scheduling, metrics| {
             let applications = shards.applications();
             let handlers = applications
                 .iter()
@@ -189,21 +189,22 @@ impl Assembly {
                         Box::new(dispatch_to::<M, E>(
                             application,
                             &edge_layers,
-                            &jobs.calls,
+                            &scheduling.calls,
                             metrics,
                         ))
                     }
                 })
                 .collect();
-            let incarnation = jobs.scheduler.journal().incarnation();
+            let incarnation = scheduling.scheduler.journal().incarnation();
 
             // Take the first `NEXT_ASKED` other shards as witnesses. A witness remembers which journal this shard had
             // when the witness called it. If that differs from the current journal, this shard refuses calls. A shard
             // has no link to itself, so the `filter_map` leaves it out.
             let witness_count = if own_shard.is_some() { NEXT_ASKED } else { 0 };
-            let links = applications.iter().filter_map(|name| jobs.calls.links.get(name).ok());
+            let links =
+                applications.iter().filter_map(|name| scheduling.calls.links.get(name).ok());
             let links = links.take(witness_count).cloned().collect();
-            let witnesses = Witnesses { links, host: jobs.calls.node.host.clone() };
+            let witnesses = Witnesses { links, host: scheduling.calls.node.host.clone() };
 
             registry.insert::<M>(ShardDispatch { shards, handlers, witnesses, incarnation });
         }));
@@ -233,14 +234,15 @@ impl Assembly {
     }
 }
 
-/// The application that runs a job whose key belongs to the shard `owner`; `None` if the job runs on this node's shard.
-fn callee_of_job(
+/// The application that runs a work item whose key belongs to the shard `owner`; `None` if the item runs on this node's
+/// shard.
+fn callee_of_work(
     shards: &Shards,
     owner: Option<usize>,
     own_shard: Option<usize>,
 ) -> Option<String> {
-    // If no shard owns the key, send the job to the first shard other than this one. That shard refuses the key and
-    // records its answer, which ends the job.
+    // If no shard owns the key, send the work item to the first shard other than this one. That shard refuses the key
+    // and records its answer, which ends the item.
     let first_other_shard = if own_shard == Some(0) { 1 } else { 0 };
     let number = owner.unwrap_or(first_other_shard);
     if Some(number) == own_shard {

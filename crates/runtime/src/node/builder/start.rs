@@ -39,7 +39,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 
     /// Opens the journal and replays its open sagas with the services of this builder, without starting a node. No saga
-    /// step, send, schedule or subscriber runs.
+    /// step, job, schedule or subscriber runs.
     ///
     /// ```
     /// # async fn example(builder: catga::Builder) -> catga::Result<()> {
@@ -204,8 +204,8 @@ impl UntypedBuilder {
         let handled_by = std::mem::take(&mut assembly.handled_by);
         assembly.wiring.check_contracts(|message| handled_by.contains_key(&message));
 
-        // An operator sets CATGA_HOLD_JOBS to start a "held" node, which runs no jobs, so that a broken job can be
-        // repaired.
+        // An operator sets CATGA_HOLD_JOBS to start a "held" node, which runs no work items, so that a broken item can
+        // be repaired.
         let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
             assembly.wiring.faults.push(fault);
             false

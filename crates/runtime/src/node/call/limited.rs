@@ -26,7 +26,7 @@ pub(super) fn is_limited(context: &Context) -> bool {
 
 /// True if `node` has a handler without a `Tx` for `command`.
 pub(super) fn is_plain(node: &NodeInner, command: &str) -> bool {
-    let entry = node.jobs.scheduler.catalog.get(command);
+    let entry = node.scheduling.scheduler.catalog.get(command);
     entry.is_ok_and(|entry| matches!(entry.handler, Handler::Plain(_)))
 }
 

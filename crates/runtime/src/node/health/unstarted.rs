@@ -40,7 +40,7 @@ impl UnstartedWork {
         for (kind, name, key) in node.0.subscriptions.cursor_keys() {
             expect(kind, name, key);
         }
-        for schedule in node.0.jobs.sends.schedules.iter() {
+        for schedule in node.0.scheduling.jobs.schedules.iter() {
             expect(WorkKind::Schedule, &schedule.name, schedules::key(&schedule.name));
         }
         Self { expected }

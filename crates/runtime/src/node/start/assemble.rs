@@ -21,11 +21,11 @@ use crate::maintenance::upgrades::single_node_upgrade::SingleNodeUpgrade;
 use crate::node::builder::assembly::Assembly;
 use crate::node::causation::history_readers;
 use crate::node::durability::Durability;
-use crate::node::jobs::Jobs;
 use crate::node::metrics::Gauges;
 use crate::node::peer_requests::PeerRequestHandler;
 use crate::node::questions::Responders;
 use crate::node::route_keys::RouteRecords;
+use crate::node::scheduling::Scheduling;
 use crate::node::serving::Serving;
 use crate::node::{Monitoring, NodeInner, Program};
 use crate::read_models::copies::ViewCopies;
@@ -49,11 +49,11 @@ impl Assembly {
         let context = commands.node.clone();
         let metrics = self.connect(&commands);
         let mut remote_handlers = RemoteHandlers::new();
-        let jobs = self.register_handlers(&commands, &metrics, &mut remote_handlers);
+        let scheduling = self.register_handlers(&commands, &metrics, &mut remote_handlers);
 
         spawn_journal_tasks(&commands, &mut tasks);
         let table_watch = self.spawn_readers(&commands, now, &mut tasks);
-        let leases = Leases::new(jobs.scheduler.clone());
+        let leases = Leases::new(scheduling.scheduler.clone());
         tasks.push(context.host.spawn("leases", Box::pin(leases.clone().run())));
         tracing::info!(node = %context.name, log = context.journal.guarantees().log, "started");
 
@@ -88,7 +88,7 @@ impl Assembly {
             },
             subscriptions: self.subscriptions,
             leases,
-            jobs,
+            scheduling,
             applications: self.applications,
             serving: Serving {
                 listener,
@@ -126,13 +126,13 @@ impl Assembly {
         metrics
     }
 
-    /// Registers the handlers that need the open journal, and returns the jobs that run them.
+    /// Registers the handlers that need the open journal, and returns the work items that run them.
     fn register_handlers(
         &mut self,
         commands: &Arc<Commands>,
         metrics: &Metrics,
         remote_handlers: &mut RemoteHandlers,
-    ) -> Jobs {
+    ) -> Scheduling {
         // The only service of a single node has nothing to wait for, which keeps its commands fast: a command, an
         // append and a publication are answered once its views have them.
         let views_may_lag = commands.node.peers.is_some() || self.service_count > 1;
@@ -156,11 +156,12 @@ impl Assembly {
         commands.catalog.get_or_init(|| Arc::downgrade(&scheduler.catalog));
         let links = self.applications.links();
         let schedules = take(&mut self.schedules);
-        let jobs = Jobs::new(scheduler, links, schedules, self.saga_hook.take(), metrics);
+        let scheduling =
+            Scheduling::new(scheduler, links, schedules, self.saga_hook.take(), metrics);
         for register in take(&mut self.sagas) {
-            register(registry, &jobs, metrics);
+            register(registry, &scheduling, metrics);
         }
-        jobs
+        scheduling
     }
 
     /// Spawns the views and the subscribers. Returns the `TableWatch`, which takes this node out of

@@ -15,7 +15,7 @@ pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
     let Some(balance) = &commands.balancer.balance else { return Ok(()) };
     commands.balancer.exchange_announcements().await;
     if let Some(peer) = balance.directory.peer_with_other_sagas() {
-        let sagas: Vec<_> = node.0.jobs.scheduler.catalog.sagas().collect();
+        let sagas: Vec<_> = node.0.scheduling.scheduler.catalog.sagas().collect();
         return Err(StartError::new(vec![StartFault::BadOption {
             option: "sagas",
             value: sagas.join(", "),

@@ -40,7 +40,7 @@ impl Starting {
         // From here on, views are folded, subscribers run, and the commands of peers are handled.
         let node =
             assembly.into_node(now, commands, view_copies, tasks, parts.listener, durability);
-        *node.0.jobs.scheduler.last_reading.lock() = last_reading;
+        *node.0.scheduling.scheduler.last_reading.lock() = last_reading;
         if let Some(dir) = parts.data_dir {
             let _ = node.0.data_dir.set(dir);
         }
@@ -66,8 +66,8 @@ impl Starting {
             let _ = hashing.await;
         }
 
-        // Jobs, inboxes and exports start last, since they run handlers that read views and call the node.
-        start_jobs(&node, last_reading, checkpointer.as_ref()).await;
+        // Work items, inboxes and exports start last, since they run handlers that read views and call the node.
+        start_scheduled_work(&node, last_reading, checkpointer.as_ref()).await;
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
         if let Some(gate) = backup_gate {
@@ -92,7 +92,7 @@ impl Starting {
 /// the last step of the start that can fail.
 async fn join(node: &Node, shard: Option<&dyn ShardStart>) -> Result<(), StartError> {
     if let Some(shard) = shard {
-        shard.record(&node.0.jobs.calls).await.map_err(journal_fault)?;
+        shard.record(&node.0.scheduling.calls).await.map_err(journal_fault)?;
     }
     balancing::join_peers(node).await
 }
@@ -100,30 +100,30 @@ async fn join(node: &Node, shard: Option<&dyn ShardStart>) -> Result<(), StartEr
 /// Stops a node whose start fails after its launch.
 async fn stop_launched(node: &Node) {
     // Start the scheduler just so that it can stop: the shutdown waits for the scheduler to report that it has ended.
-    let scheduler = node.0.jobs.spawn_scheduler();
+    let scheduler = node.0.scheduling.spawn_scheduler();
     node.shutdown().await;
     scheduler.await;
 }
 
 /// Starts the inboxes, the scheduler and the retention, and the checks that watch them.
-async fn start_jobs(
+async fn start_scheduled_work(
     node: &Node,
     last_reading: Option<LastReading>,
     checkpointer: Option<&DatabaseCheckpointer>,
 ) {
     let inner = &node.0;
     let host = &inner.context.host;
-    let jobs = &inner.jobs;
+    let scheduling = &inner.scheduling;
 
-    // Rehearse the open sagas and sends, to find those that this build cannot run. Do so before the scheduler starts,
+    // Rehearse the open sagas and jobs, to find those that this build cannot run. Do so before the scheduler starts,
     // so that the health reports them as soon as the node serves.
-    let rehearsals = rehearse_at_start(&jobs.scheduler).await;
-    inner.subscriptions.start_inboxes(&jobs.scheduler.handlers());
-    let scheduler = jobs.spawn_scheduler();
+    let rehearsals = rehearse_at_start(&scheduling.scheduler).await;
+    inner.subscriptions.start_inboxes(&scheduling.scheduler.handlers());
+    let scheduler = scheduling.spawn_scheduler();
 
     let retention = Retention {
-        scheduler: jobs.scheduler.clone(),
-        sagas: jobs.sagas.clone(),
+        scheduler: scheduling.scheduler.clone(),
+        sagas: scheduling.sagas.clone(),
         readers: Readers {
             projectors: inner.projections.0.clone(),
             tables: inner.tables.0.clone(),
@@ -136,12 +136,12 @@ async fn start_jobs(
 
     // Skip the periodic health checks in a saga test, which is recognized by its hook. Such a test does not read the
     // health, and when it skips ahead in virtual time, the checks would take most of its running time.
-    let checks = jobs.sagas.hook.is_none().then(|| {
+    let checks = scheduling.sagas.hook.is_none().then(|| {
         let checks = keep_checking(host.clone(), Arc::downgrade(inner));
         host.spawn("health", Box::pin(checks))
     });
     let downtime = last_reading.map(|reading| {
-        let check = report_if_uncounted(jobs.scheduler.clone(), reading);
+        let check = report_if_uncounted(scheduling.scheduler.clone(), reading);
         host.spawn("downtime", Box::pin(check))
     });
 

@@ -12,7 +12,7 @@ use super::{Starting, journal_fault};
 use crate::command::Commands;
 use crate::command::streams::snapshots::Snapshots;
 use crate::maintenance::retention::withdraw_report;
-use crate::node::jobs::Jobs;
+use crate::node::scheduling::Scheduling;
 use crate::read_models::copies::Recovery;
 use crate::read_models::known_views::check_new;
 use crate::read_models::projections;
@@ -51,7 +51,7 @@ impl Starting {
 
         // Read the last recorded clock times before any handler runs, since each effect that sets a timer overwrites
         // them.
-        let last_reading = Box::pin(LastReading::read(&commands.node, &Jobs::queues())).await;
+        let last_reading = Box::pin(LastReading::read(&commands.node, &Scheduling::queues())).await;
         let is_current = commands.releases.outdated().is_none();
         // Delete this node's report of how far it has read the journal. Without that report, retention forgets no
         // further events. Do so before any view is loaded, since a view may have to be rebuilt from the first event.

@@ -3,8 +3,8 @@
 //! | without a token | the caller |
 //! |---|---|
 //! | a query or a command | fails |
-//! | a send or a step | is parked, and gets a turn shortly before its token: urgent sends first, otherwise in FIFO order |
-//! | a delivery to a subscriber | is postponed. Deliveries and parked jobs take the tokens alternately |
+//! | a job or a step | is parked, and gets a turn shortly before its token: urgent jobs first, otherwise in FIFO order |
+//! | a delivery to a subscriber | is postponed. Deliveries and parked work items take the tokens alternately |
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::base::retry_hints::text::AT_RATE;
 use crate::outside::rate::{Rate, TokenBucket};
 use crate::scheduler::turnstile::Granted;
 
-/// A job's first call waits at most this long for its token. If the wait would be longer, the job is postponed.
+/// A work item's first call waits at most this long for its token. If the wait would be longer, the item is postponed.
 pub(in crate::outside) const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The longest time for which a delivery is postponed because others are ahead of it.
@@ -29,10 +29,10 @@ pub(in crate::outside) enum Claimant {
     Request,
     /// The node runs the caller again at the time that the refusal names.
     Postponed,
-    /// A job that is parked after a refusal. It must not overtake those that are parked already.
-    NewJob,
-    /// A parked job whose turn has come.
-    JobWithTurn,
+    /// A work item that is parked after a refusal. It must not overtake those that are parked already.
+    NewWork,
+    /// A parked work item whose turn has come.
+    ItemWithTurn,
 }
 
 /// The state of a rate limit.
@@ -41,9 +41,9 @@ pub(super) struct Tokens {
     bucket: TokenBucket,
     /// When the most recently postponed caller will run again.
     backlog_until: Duration,
-    /// No parked job gets a turn before this time.
+    /// No parked work item gets a turn before this time.
     no_turn_until: Duration,
-    /// True if a parked job has had a token since a postponed caller last had one.
+    /// True if a parked work item has had a token since a postponed caller last had one.
     is_owed_to_postponed: bool,
 }
 
@@ -75,16 +75,16 @@ impl Dependency {
     ) -> Result<Duration, Fault> {
         let Some(rate) = self.state.lock().rate else { return Ok(Duration::ZERO) };
         // Read first: the turnstile locks `state` while it holds its own lock.
-        let are_jobs_parked = self.rate_turns.has_waiters();
+        let are_items_parked = self.rate_turns.has_waiters();
         let now = self.host().now();
         let mut state = self.state.lock();
         let tokens = &mut state.tokens;
 
-        let is_overtaking = claimant == Claimant::NewJob && are_jobs_parked;
+        let is_overtaking = claimant == Claimant::NewWork && are_items_parked;
         if !is_overtaking && let Ok(wait) = tokens.bucket.reserve(rate, now, wait_max) {
-            if claimant == Claimant::JobWithTurn {
+            if claimant == Claimant::ItemWithTurn {
                 tokens.is_owed_to_postponed = true;
-            } else if claimant == Claimant::Postponed && are_jobs_parked {
+            } else if claimant == Claimant::Postponed && are_items_parked {
                 tokens.is_owed_to_postponed = false;
                 tokens.no_turn_until = Duration::ZERO;
                 self.rate_turns.wake();
@@ -92,12 +92,12 @@ impl Dependency {
             return Ok(wait);
         }
 
-        let retry_after = tokens.refuse(rate, now, claimant, are_jobs_parked);
+        let retry_after = tokens.refuse(rate, now, claimant, are_items_parked);
         self.metrics.rejected_by_rate.inc();
         Err(self.unavailable(AT_RATE, retry_after).with_reason(FaultReason::Queued))
     }
 
-    /// The time until the next parked job may go on to its call.
+    /// The time until the next parked work item may go on to its call.
     pub(super) fn time_until_rate_turn(&self, granted: Granted) -> Duration {
         let now = self.host().now();
         let state = self.state.lock();
@@ -107,7 +107,8 @@ impl Dependency {
         };
 
         let behind_unused = until_near(granted.unused + 1);
-        // A job may work for long before its call. The next ones then begin at the rate, without waiting for that call.
+        // A work item may work for long before its call. The next ones then begin at the rate, without waiting for that
+        // call.
         let at_rate = until_near(1).max(rate.interval().saturating_sub(granted.since_last));
         behind_unused.min(at_rate).max(state.tokens.no_turn_until.saturating_sub(now))
     }
@@ -120,18 +121,18 @@ impl Tokens {
         rate: Rate,
         now: Duration,
         claimant: Claimant,
-        are_jobs_parked: bool,
+        are_items_parked: bool,
     ) -> Duration {
         let wait = self.bucket.time_until_token(rate, now);
         match claimant {
             Claimant::Request => wait,
-            Claimant::NewJob => wait.max(rate.interval()),
+            Claimant::NewWork => wait.max(rate.interval()),
             // The deadline of its call may be too short for any wait, so the next turn comes only with the token.
-            Claimant::JobWithTurn => {
+            Claimant::ItemWithTurn => {
                 self.no_turn_until = self.no_turn_until.max(now + wait);
                 wait
             }
-            Claimant::Postponed if are_jobs_parked && self.is_owed_to_postponed => {
+            Claimant::Postponed if are_items_parked && self.is_owed_to_postponed => {
                 self.is_owed_to_postponed = false;
                 self.no_turn_until = now + wait + TOKEN_WAIT_MAX;
                 wait

@@ -42,11 +42,11 @@ struct Shared {
     /// `None` once the table is closed.
     store: Option<Arc<dyn TableStore>>,
     /// A channel to each thread that waits for a query. Dropping a channel ends its thread.
-    idle_threads: Vec<oneshot::Sender<QueryJob>>,
+    idle_threads: Vec<oneshot::Sender<SentQuery>>,
 }
 
 /// A query that is sent to a thread.
-struct QueryJob {
+struct SentQuery {
     query: TableQuery,
     cancelled: Cancelled,
     store: Arc<dyn TableStore>,
@@ -166,9 +166,9 @@ impl Queries {
         }
         let thread = idle_thread.unwrap_or_else(|| self.start_thread());
 
-        let job = QueryJob { query, cancelled: cancelled.clone(), store, result, permit };
+        let sent = SentQuery { query, cancelled: cancelled.clone(), store, result, permit };
         // If the thread has ended, the job is dropped, and `received` reports that below.
-        let _ = thread.send(job);
+        let _ = thread.send(sent);
         received.await.map_err(|_| {
             Fault::internal(format!("the thread of a query of table `{}` has ended", self.table))
         })
@@ -190,19 +190,19 @@ impl Queries {
     }
 
     /// Starts a thread, and returns the channel for its first query. The thread ends when the table is closed.
-    fn start_thread(&self) -> oneshot::Sender<QueryJob> {
-        let (first_sender, mut next_job) = oneshot::channel();
+    fn start_thread(&self) -> oneshot::Sender<SentQuery> {
+        let (first_sender, mut next_query) = oneshot::channel();
         // Weak, since the thread would otherwise keep its own channel alive, and never end.
         let shared = Arc::downgrade(&self.shared);
         let serve = async move {
-            while let Ok(QueryJob { query, cancelled, store, result, permit }) = next_job.await {
+            while let Ok(SentQuery { query, cancelled, store, result, permit }) = next_query.await {
                 let rows = store.query(&query, &cancelled).await;
                 drop(store);
 
                 // Register as idle before releasing the permit, so that the next query reuses this thread instead of
                 // starting another. If the table is closed, `sender` is dropped, which ends the loop.
                 let (sender, receiver) = oneshot::channel();
-                next_job = receiver;
+                next_query = receiver;
                 if let Some(shared) = shared.upgrade() {
                     let mut shared = shared.lock();
                     if shared.store.is_some() {

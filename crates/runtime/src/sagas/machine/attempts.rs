@@ -23,10 +23,10 @@ use super::injection::injected_attempt;
 use super::open_steps::awaited_in;
 use super::run::Run;
 use super::step_attempt::{StepAttempt, lagging_views};
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler, PlainAttempt};
-use crate::command::jobs::CurrentJob;
+use crate::command::jobs::CurrentWork;
 use crate::sagas::replay::function::{Function, OpenRequest};
 use crate::sagas::step_slots;
 use crate::scheduler::gate::Callee;
@@ -158,9 +158,9 @@ impl Attempts {
                 Some(command) => match scheduler.catalog.handler(&command.name) {
                     Some(Handler::Plain(handle)) => {
                         let context = run.context_of_attempt(step);
-                        let job = CurrentJob::of_handler(journal, run.saga.cause_of_step(step));
+                        let work = CurrentWork::of_handler(journal, run.saga.cause_of_step(step));
                         let attempt =
-                            handle(command.payload, context, journal.applied().get(), job);
+                            handle(command.payload, context, journal.applied().get(), work);
                         Some(attempt.map(PlainAttempt::for_step).boxed())
                     }
                     _ => {
@@ -285,7 +285,7 @@ impl Attempts {
             && let Some((request_id, result)) = function.driver.take_ended_call_with_fault()
         {
             let step = function.numbers[&request_id];
-            return Some(UnrecordedResult { step, result: result.map_err(JobError::from) });
+            return Some(UnrecordedResult { step, result: result.map_err(AttemptFailure::from) });
         }
         if let Some((step, deferred)) = run.next_deferred(function.as_deref()) {
             return Some(UnrecordedResult { step, result: run.upcast_result(step, deferred) });

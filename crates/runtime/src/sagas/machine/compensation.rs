@@ -21,7 +21,7 @@ use catga_vocabulary::saga::StepResult;
 
 use super::Machine;
 use super::run::Run;
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::stored_texts::QUOTE;
 use crate::command::stored::StoredCommand;
 use crate::retry::{Policy, WorkClass};
@@ -83,10 +83,10 @@ impl Run {
     /// *external*. An external step acts outside of the journal, so it may take effect although no success is recorded.
     ///
     /// Suppose a request to charge a card times out, and reaches the bank only after the refund. The second refund then
-    /// undoes the charge. It is an ordinary send, so the saga does not wait for it.
+    /// undoes the charge. It is an ordinary job, so the saga does not wait for it.
     pub(super) fn repeat_compensation_later(&mut self, step: u32) {
-        let sends = &self.sagas.sends;
-        let saga = self.saga.id.job();
+        let jobs = &self.sagas.jobs;
+        let saga = self.saga.id.name();
         let history = &self.saga.history;
         let origin = self.saga.origin(step, history.step(step).identity);
         let step = history.step(step);
@@ -96,7 +96,7 @@ impl Run {
             && let Some(command) = step.plan.compensation.clone()
         {
             let context = history.began.context.clone();
-            sends.send(saga, &origin, command, context, self.now.ready(), &mut self.saga.pending);
+            jobs.send(saga, &origin, command, context, self.now.ready(), &mut self.saga.pending);
         }
 
         let remote = step.remote.as_deref();
@@ -119,7 +119,7 @@ impl Run {
         if takes_no_tx {
             let context = history.began.context.clone();
             let due = self.now.after(REPEAT_AFTER);
-            sends.send(saga, &origin, command.clone(), context, due, &mut self.saga.pending);
+            jobs.send(saga, &origin, command.clone(), context, due, &mut self.saga.pending);
         }
     }
 }
@@ -136,7 +136,7 @@ impl Machine {
         if saga.history.outcome.is_some()
             && let Some(blocker) = &saga.record.block
         {
-            let error = JobError::permanent_because(blocker.reason.clone());
+            let error = AttemptFailure::permanent_because(blocker.reason.clone());
             let commands = &self.run.scheduler.commands;
             let policy = Policy::new(WorkClass::Job, None, &commands.node.limits);
             saga.failures.change(step, |failures| failures.add(&policy, &error, commands));

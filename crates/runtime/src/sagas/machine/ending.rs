@@ -74,7 +74,7 @@ impl Run {
             }
         }
 
-        // If there are children, read their state now: a child that has already ended sends no further wake-up.
+        // If there are children, read their state now: a child that has already ended jobs no further wake-up.
         self.signals.is_unread = !self.saga.history.children.is_empty();
         self.push(0, outcome);
     }
@@ -120,7 +120,7 @@ impl Run {
         }
 
         if let Some(parent) = &history.began.parent {
-            SagaId::of_job(parent).wake(&self.scheduler.commands, &mut self.saga.pending);
+            SagaId::named(parent).wake(&self.scheduler.commands, &mut self.saga.pending);
         }
         if self.cancel_reason.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());

@@ -10,7 +10,7 @@ use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
 use crate::command::catalog::{AttemptResult, Handler};
-use crate::command::jobs::CurrentJob;
+use crate::command::jobs::CurrentWork;
 use crate::command::stored::StoredCommand;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
@@ -32,7 +32,7 @@ pub(super) fn injected_attempt(
     let plan = &history.step(step).plan;
     let handler = command.and_then(|command| scheduler.catalog.handler(&command.name));
     let due = DueAttempt {
-        saga: saga.id.job(),
+        saga: saga.id.name(),
         run: history.began.run,
         step,
         label: plan.label(),
@@ -47,10 +47,10 @@ pub(super) fn injected_attempt(
             (None, _) => detached_call(scheduler, saga, step),
             (Some(command), Some(Handler::Plain(handle))) => {
                 let journal = scheduler.journal();
-                let job = CurrentJob::of_handler(journal, saga.cause_of_step(step));
+                let work = CurrentWork::of_handler(journal, saga.cause_of_step(step));
                 let context = history.began.context.to_context();
                 let attempt =
-                    handle(command.payload.clone(), context, journal.applied().get(), job);
+                    handle(command.payload.clone(), context, journal.applied().get(), work);
                 Some(Box::pin(async move { attempt.await.for_step().map_err(Into::into) }))
             }
             // A command with a `Tx` commits together with its saga, so it cannot run on its own.

@@ -8,7 +8,7 @@ use catga_vocabulary::saga::{Action, StepRequest};
 
 use super::attempts::PARALLEL_MAX;
 use super::run::Run;
-use crate::calls::request::check_names_of_job;
+use crate::calls::request::check_names_of_work;
 use crate::command::catalog::Handler;
 use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::instance::{RUN_BYTES_MAX, STEPS_MAX};
@@ -52,7 +52,7 @@ impl Run {
         let mut compensation = request.compensation.as_ref();
         match &request.action {
             Action::Command(command) => {
-                check_names_of_job(&self.scheduler.commands, command, &self.context)?;
+                check_names_of_work(&self.scheduler.commands, command, &self.context)?;
                 plan.schema = command.schema;
                 if command.payload.len() <= INPUT_BYTES_MAX {
                     plan.input = command.payload.clone();
@@ -83,7 +83,7 @@ impl Run {
             let entry = self.scheduler.catalog.entry_of_compensation(stored)?;
             entry.check_type(command)?;
             check_size(&self.scheduler.commands, command)?;
-            check_names_of_job(&self.scheduler.commands, command, &self.context)?;
+            check_names_of_work(&self.scheduler.commands, command, &self.context)?;
         }
         Ok(plan)
     }

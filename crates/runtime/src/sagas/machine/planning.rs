@@ -12,7 +12,7 @@ use catga_vocabulary::{Due, EncodedCommand};
 use super::attempts::Attempts;
 use super::run::Run;
 use crate::base::stored_texts::cancel_reason;
-use crate::calls::RemoteJob;
+use crate::calls::RemoteWork;
 use crate::command::stored::StoredCommand;
 use crate::sagas::SagaId;
 use crate::sagas::records::event::{Plan, RunStart, SagaChange, StepKind};
@@ -129,7 +129,7 @@ impl Run {
             pending.delete(wait_key(&plan.target, step, id));
         } else if history.children.contains(&step) && !Failpoint::ChildOutlivesParent.is_active() {
             let reason = cancel_reason::BY_PARENT;
-            SagaId::of_job(&plan.target).cancel(reason, &self.scheduler.commands, pending);
+            SagaId::named(&plan.target).cancel(reason, &self.scheduler.commands, pending);
         }
     }
 
@@ -202,14 +202,14 @@ impl Run {
         // A compensation that was rejected or withdrawn gets here again. `round` counts those earlier calls, so that
         // each new call has a new idempotency key.
         let round = self.step(step).remote.as_ref().map_or(0, |remote| remote.compensation_rounds);
-        let job = RemoteJob {
+        let work = RemoteWork {
             application,
             command: command.name,
             since_ms: self.now.wall.as_millis(),
             round,
             is_detached,
         };
-        self.push(step, SagaChange::Called(Box::new(job)));
+        self.push(step, SagaChange::Called(Box::new(work)));
         true
     }
 
@@ -228,14 +228,14 @@ impl Run {
             // again.
             Action::Command(input) if plan.kind() == StepKind::Child && plan.target.is_empty() => {
                 let child_id = saga.id.child(&input.name, &saga.origin(step, plan.identity()));
-                child_id.job().clone_into(&mut plan.target);
+                child_id.name().clone_into(&mut plan.target);
 
                 let inherited = saga.start_of_child();
                 let start = RunStart {
                     input: input.into(),
                     context: saga.history.began.context.clone(),
                     digest: request.digest,
-                    parent: Some(saga.id.job().to_owned()),
+                    parent: Some(saga.id.name().to_owned()),
                     id_key: saga.history.began.id_key,
                     id_salt: saga.history.began.id_salt,
                     id_shard: saga.history.began.id_shard,
@@ -244,7 +244,7 @@ impl Run {
                 let mut child = Instance::begin(commands, child_id, start);
 
                 // The effect has the child's name five times: in an event, a record, a pointer and two conditions.
-                saga.pending_bytes += child.pending_bytes + 5 * child.id.job().len();
+                saga.pending_bytes += child.pending_bytes + 5 * child.id.name().len();
                 saga.pending.append(child.take_writes());
             }
             _ => {}

@@ -22,9 +22,9 @@ use catga_vocabulary::saga::StepResult;
 use super::remote_calls::{Purpose, RemoteResult};
 use super::retry_policy::is_timeout;
 use super::{Machine, retry_policy, streaks};
-use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::attempt_failure::{AttemptFailure, FailureKind};
 use crate::base::stored_texts;
-use crate::calls::{JobAnswer, RemoteJob};
+use crate::calls::{RemoteWork, WorkAnswer};
 use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::remote_step::Settlement;
@@ -38,25 +38,25 @@ impl Machine {
         answer: RemoteResult,
     ) -> Result<(), Blocker> {
         // Ignore the answer if the call was settled meanwhile.
-        let Some(job) = purpose.job(&self.run, step).cloned() else { return Ok(()) };
+        let Some(work) = purpose.work(&self.run, step).cloned() else { return Ok(()) };
 
         let (result, settlement) = match answer {
-            Ok(JobAnswer::Recorded { result, is_external, at, saga_begun, got }) => {
+            Ok(WorkAnswer::Recorded { result, is_external, at, saga_begun, got }) => {
                 // A handler without a `Tx` may have had an effect, whatever its result is.
                 let has_run = is_external || matches!(result, StepResult::Reply(_));
                 let mut settlement = Settlement::new(has_run, purpose.is_compensation);
                 settlement.saga_begun = saga_begun;
-                (Some(result), settlement.answered_by(&job, at, is_external).with(got))
+                (Some(result), settlement.answered_by(&work, at, is_external).with(got))
             }
-            Ok(JobAnswer::Withdrawn(got)) => {
+            Ok(WorkAnswer::Withdrawn(got)) => {
                 let has_run = false;
                 (None, Settlement::new(has_run, purpose.is_compensation).with(got))
             }
-            Ok(JobAnswer::Running { state, wait }) => {
+            Ok(WorkAnswer::Running { state, wait }) => {
                 self.ask_again_later(step, purpose, state, wait);
                 return Ok(());
             }
-            Ok(JobAnswer::Expired) => return Err(expiry_blocker(step, purpose, &job)),
+            Ok(WorkAnswer::Expired) => return Err(expiry_blocker(step, purpose, &work)),
             Err(error) => return self.schedule_remote_retry(step, purpose, &error),
         };
 
@@ -64,12 +64,12 @@ impl Machine {
             self.settle_compensation(step, purpose, result, settlement);
             return Ok(());
         }
-        self.settle_step(step, &job, result, settlement)
+        self.settle_step(step, &work, result, settlement)
     }
 
     /// Schedules the next question about a saga that is still open in the callee. `state` describes that saga.
     fn ask_again_later(&mut self, step: u32, purpose: Purpose, state: Fault, wait: Duration) {
-        let error = JobError::new(JobErrorKind::Postponed(wait), state.clone().into());
+        let error = AttemptFailure::new(FailureKind::Postponed(wait), state.clone().into());
         self.run.postpone_remote(step, purpose, &error, wait);
 
         if stored_texts::is_saga_blocked(state.message()) {
@@ -88,7 +88,7 @@ impl Machine {
     fn settle_step(
         &mut self,
         step: u32,
-        job: &RemoteJob,
+        work: &RemoteWork,
         result: Option<StepResult>,
         settlement: Settlement,
     ) -> Result<(), Blocker> {
@@ -100,7 +100,7 @@ impl Machine {
         let may_time_out = self.run.cancel_reason.is_none() || self.run.is_late(step);
         let result = match result {
             Some(result) if may_time_out || !is_timeout(&result) => Some(result),
-            None if may_time_out => Some(self.timeout_after_withdrawal(step, job)),
+            None if may_time_out => Some(self.timeout_after_withdrawal(step, work)),
             _ => None,
         };
 
@@ -130,12 +130,12 @@ impl Machine {
     }
 
     /// The result of a step whose command the callee has withdrawn.
-    fn timeout_after_withdrawal(&self, step: u32, job: &RemoteJob) -> StepResult {
+    fn timeout_after_withdrawal(&self, step: u32, work: &RemoteWork) -> StepResult {
         let message = format!(
             "`{}` {}, and was withdrawn: `{}` never runs it, or has cancelled its saga",
-            job.command,
+            work.command,
             retry_policy::why_given_up(&self.run, self.function.as_deref(), step),
-            job.application
+            work.application
         );
         retry_policy::timeout(&self.run, step, message)
     }
@@ -169,12 +169,12 @@ impl Machine {
     }
 }
 
-/// The blocker for a job that is too old to be sent again, since the callee may have forgotten its key.
-fn expiry_blocker(step: u32, purpose: Purpose, job: &RemoteJob) -> Blocker {
+/// The blocker for a work item that is too old to be sent again, since the callee may have forgotten its key.
+fn expiry_blocker(step: u32, purpose: Purpose, work: &RemoteWork) -> Blocker {
     let reason = format!(
         "`{}` of step {step} has had no answer from `{}` for a week; check there whether it has run, and \
          say so with `sagas settle`",
-        job.command, job.application
+        work.command, work.application
     );
     // Let an operator skip only a compensation. For a step, the operator must say whether it has run instead.
     let skippable_step = purpose.is_compensation.then_some(step);

@@ -31,9 +31,9 @@ use catga_vocabulary::{Position, payload_hash};
 use super::attempts::PARALLEL_MAX;
 use super::retry_policy::policy_of;
 use super::run::Run;
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::calls::receipt::Receipt;
-use crate::calls::{JobAnswer, JobCall, RemoteJob};
+use crate::calls::{RemoteWork, WorkAnswer, WorkCall};
 use crate::command::jobs::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::sagas::replay::function::Function;
@@ -41,7 +41,7 @@ use crate::scheduler::gate::{Callee, Need};
 use crate::scheduler::runner::Runner;
 
 /// How one attempt in another application has ended.
-pub(super) type RemoteResult = Result<JobAnswer, JobError>;
+pub(super) type RemoteResult = Result<WorkAnswer, AttemptFailure>;
 
 /// What an attempt asks of the callee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,7 +234,7 @@ impl Purpose {
             || run.cancel_reason.is_some()
             || run.is_late(number)
             // An operator has accepted another command in place of the one that was called.
-            || remote.job.as_ref()?.command != step.plan.operation;
+            || remote.work.as_ref()?.command != step.plan.operation;
         Some(Self { is_compensation: false, is_withdrawal })
     }
 
@@ -245,12 +245,12 @@ impl Purpose {
 
     /// The recorded call that an attempt with this purpose is about: the step's own, or its compensation's. `None` if
     /// that call is already settled.
-    pub(super) fn job(self, run: &Run, step: u32) -> Option<&RemoteJob> {
+    pub(super) fn work(self, run: &Run, step: u32) -> Option<&RemoteWork> {
         let remote = run.saga.history.steps.get(step as usize)?.remote.as_ref()?;
         if self.is_compensation {
             remote.compensation.as_ref()
         } else if remote.is_unsettled {
-            remote.job.as_ref()
+            remote.work.as_ref()
         } else {
             None
         }
@@ -268,7 +268,7 @@ fn callee_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Callee
     let purpose = Purpose::of(run, step)?;
     let has_own_retry = purpose.is_step_call() && policy_of(run, function, step).is_some();
     let need = if has_own_retry { Need::Nothing } else { Need::Readiness };
-    run.sagas.calls.links.callee(&purpose.job(run, step)?.application, need)
+    run.sagas.calls.links.callee(&purpose.work(run, step)?.application, need)
 }
 
 /// What is left of the `within` of `step`, if it has one.
@@ -277,7 +277,7 @@ pub(super) fn time_left(run: &Run, step: u32) -> Option<Duration> {
     Some(Duration::from_millis(due_ms.saturating_sub(run.now.wall.as_millis())))
 }
 
-/// Creates the future of one attempt at `step`. `None` if the step has no job or no command for `purpose`.
+/// Creates the future of one attempt at `step`. `None` if the step has no work item or no command for `purpose`.
 fn new_attempt(
     run: &Run,
     function: Option<&Function>,
@@ -289,11 +289,11 @@ fn new_attempt(
 
     // These two failpoints skip a withdrawal, to prove that the simulator notices that.
     if is_withdrawal && is_compensation && Failpoint::ReplacedWithoutWithdrawal.is_active() {
-        return Some(Box::pin(ready(Ok(JobAnswer::Withdrawn(GotEvents::default())))));
+        return Some(Box::pin(ready(Ok(WorkAnswer::Withdrawn(GotEvents::default())))));
     }
     if is_withdrawal && function.is_none() && Failpoint::CompensatedWithoutWithdrawal.is_active() {
         let result = StepResult::Reply(Bytes::new());
-        return Some(Box::pin(ready(Ok(JobAnswer::Recorded {
+        return Some(Box::pin(ready(Ok(WorkAnswer::Recorded {
             result,
             is_external: false,
             got: GotEvents::default(),
@@ -302,10 +302,10 @@ fn new_attempt(
         }))));
     }
 
-    let job = purpose.job(run, step)?.clone();
+    let work = purpose.work(run, step)?.clone();
     let command = if is_withdrawal {
         // A withdrawal needs only the version of the command, and no payload.
-        let schema = calls.catalog.get(&job.command).map_or(1, |entry| entry.schemas.version);
+        let schema = calls.catalog.get(&work.command).map_or(1, |entry| entry.schemas.version);
         StoredCommand { schema, ..StoredCommand::default() }
     } else {
         run.command_of(step, function)?
@@ -313,18 +313,18 @@ fn new_attempt(
 
     let origin = run.saga.origin_as(step, run.step(step).identity, is_compensation);
     let receipt = Receipt {
-        name: run.saga.id.job().to_owned(),
-        command: job.command.clone(),
+        name: run.saga.id.name().to_owned(),
+        command: work.command.clone(),
         step: Some(step),
         is_compensation,
         run: run.saga.history.began.run,
         origin: payload_hash(origin.as_bytes()),
         ..Receipt::default()
     };
-    let call = JobCall {
+    let call = WorkCall {
         receipt,
-        cause: purpose.is_step_call().then(|| run.saga.cause_of_job(step, &job)),
-        job,
+        cause: purpose.is_step_call().then(|| run.saga.cause_of_remote_work(step, &work)),
+        work,
         origin,
         command,
         context: run.context_of_attempt(step),

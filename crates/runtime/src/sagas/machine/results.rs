@@ -8,8 +8,8 @@ use catga_vocabulary::saga::StepResult;
 
 use super::attempts::Attempts;
 use super::run::Run;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::error_texts::shortened;
-use crate::base::job_error::JobError;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::catalog::AttemptResult;
 use crate::sagas::StepState;
@@ -94,7 +94,7 @@ impl Run {
     /// of this build.
     pub(super) fn upcast_result(&self, step: u32, deferred: &StoredResult) -> AttemptResult {
         current_result(&self.scheduler.catalog, &self.step(step).plan, deferred)
-            .map_err(JobError::permanent_because)
+            .map_err(AttemptFailure::permanent_because)
     }
 
     /// The blocker for a result of `step` that this build cannot record.

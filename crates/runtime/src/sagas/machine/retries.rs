@@ -20,7 +20,7 @@ use catga_vocabulary::FaultCode;
 use super::remote_calls::{Purpose, time_left};
 use super::run::Run;
 use super::{Machine, retry_policy, streaks};
-use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::attempt_failure::{AttemptFailure, FailureKind};
 use crate::base::stored_texts::QUOTE;
 use crate::calls::pause_before_timeout;
 use crate::retry::{Next, Policy, WorkClass};
@@ -34,7 +34,7 @@ impl Machine {
     /// Returns true if a circuit breaker or a rate limit has refused the attempt at `step`, and the attempt does not
     /// count. The step then waits for its turn, and records nothing.
     #[cold]
-    pub(super) fn wait_for_turn(&mut self, step: u32, error: &JobError) -> bool {
+    pub(super) fn wait_for_turn(&mut self, step: u32, error: &AttemptFailure) -> bool {
         let run = &self.run;
         let Some(callee) = refusals::cause_of(error) else { return false };
         let retry = retry_policy::policy_of(run, self.function.as_deref(), step);
@@ -52,14 +52,18 @@ impl Machine {
     ///
     /// Returns a blocker if only an operator or another release can help.
     #[cold]
-    pub(super) fn schedule_retry(&mut self, step: u32, error: &JobError) -> Result<(), Blocker> {
+    pub(super) fn schedule_retry(
+        &mut self,
+        step: u32,
+        error: &AttemptFailure,
+    ) -> Result<(), Blocker> {
         let run = &mut self.run;
         let function = self.function.as_deref();
         // Start the step's time limit if it has not begun, or the step would never time out. The limit of a queued step
         // normally begins with its first attempt, but an attempt at a command with a `Tx` does not start it.
         run.dequeue(step, function);
 
-        if error.kind == JobErrorKind::Permanent {
+        if error.kind == FailureKind::Permanent {
             return Err(run.unrecordable(step, &error.to_string()));
         }
         run.add_failure(step, None, error, function)
@@ -71,7 +75,7 @@ impl Machine {
         &mut self,
         step: u32,
         purpose: Purpose,
-        error: &JobError,
+        error: &AttemptFailure,
     ) -> Result<(), Blocker> {
         // The saga no longer needs this attempt, for example because the function has dropped the step meanwhile.
         if Purpose::of(&self.run, step) != Some(purpose) {
@@ -87,7 +91,7 @@ impl Run {
         &mut self,
         step: u32,
         remote: Option<Purpose>,
-        error: &JobError,
+        error: &AttemptFailure,
         function: Option<&Function>,
     ) -> Result<(), Blocker> {
         // A failing withdrawal does not block the saga here, since an operator could not skip it anyway. It is repeated
@@ -144,7 +148,7 @@ impl Run {
         &mut self,
         step: u32,
         purpose: Purpose,
-        error: &JobError,
+        error: &AttemptFailure,
         mut wait: Duration,
     ) {
         // The saga no longer needs this attempt.

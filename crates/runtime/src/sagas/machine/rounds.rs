@@ -3,7 +3,7 @@
 //! Suppose a command sends itself each month, and begins a saga that waits for a payment. February's saga must not take
 //! January's payment again. But it must get a payment that came before February and that no other saga has received.
 //!
-//! - A *chain* is all work that goes back to one first cause: here, the sends and the sagas of all months.
+//! - A *chain* is all work that goes back to one first cause: here, the jobs and the sagas of all months.
 //! - Each repetition begins a *round* of the chain. An event from before a saga's round is *early* for that saga.
 //! - A *family* is a saga without a parent, with its descendants. It counts as one receiver of events.
 //! - The sagas that one transaction has scheduled for different times, such as in 1, 3 and 7 days, are one round. So
@@ -20,7 +20,7 @@
 //!
 //! [`next_event`] applies the rule. [`result_search`] searches the recorded results, with the cache in
 //! [`result_index`]. [`before_start`] finds the earlier events for a saga whose chain began in another application.
-//! [`postponed`] finds the events that are in doubt because the saga's job was postponed.
+//! [`postponed`] finds the events that are in doubt because the saga's work item was postponed.
 
 mod before_start;
 mod next_event;

@@ -11,9 +11,9 @@ use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{Fault, FaultCode};
 use tracing::Span;
 
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::supervisor::{self, Interrupted};
-use crate::base::telemetry::job_span;
+use crate::base::telemetry::work_span;
 use crate::command::catalog::{AttemptResult, Handler};
 use crate::sagas::records::instance::Instance;
 use crate::scheduler::Scheduler;
@@ -54,12 +54,12 @@ impl StepAttempt {
     }
 
     /// The error with which this attempt fails when it times out.
-    pub(super) fn timeout_error(&self, scheduler: &Scheduler) -> JobError {
+    pub(super) fn timeout_error(&self, scheduler: &Scheduler) -> AttemptFailure {
         if self.views.is_some() {
             // Use a fault code that means "the node is unavailable", so that a retry policy does not count this
             // attempt.
             let why = "the step waits for a projection or a table of its service; see `/health`";
-            JobError::transient(Fault::new(FaultCode::PositionNotReached, why))
+            AttemptFailure::transient(Fault::new(FaultCode::PositionNotReached, why))
         } else {
             Interrupted::TimedOut(scheduler.node.limits.attempt_timeout).into()
         }
@@ -87,7 +87,7 @@ impl StepAttempt {
         let label = history.step(step).plan.label();
         let trace = history.began.context.to_context().trace;
 
-        if let Some(mut span) = job_span(tracer, label, trace, started, error.as_deref()) {
+        if let Some(mut span) = work_span(tracer, label, trace, started, error.as_deref()) {
             if history.outcome.is_some() {
                 span.name = format!("compensate {label}").into();
             }

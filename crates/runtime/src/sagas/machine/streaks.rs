@@ -53,5 +53,5 @@ fn subject(run: &Run, step: u32) -> Subject<'_> {
         Some(compensation) if history.outcome.is_some() => Some(compensation.name.as_str()),
         _ => plan.command().or_else(|| plan.label().split('/').next()),
     };
-    Subject { command: &history.began.input.name, step: name, send: None }
+    Subject { command: &history.began.input.name, step: name, job: None }
 }

@@ -55,7 +55,7 @@ impl PlannedStep {
             operation: plan.operation.clone(),
             kind: plan.kind().as_str(),
             compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
-            child: (plan.kind() == StepKind::Child).then(|| SagaName::of_job(&plan.target)),
+            child: (plan.kind() == StepKind::Child).then(|| SagaName::named(&plan.target)),
         }
     }
 }
@@ -80,7 +80,7 @@ impl Sagas<'_> {
         match change {
             SagaChange::Began(began) => {
                 decoded.step = None;
-                decoded.parent = began.parent.as_deref().map(SagaName::of_job);
+                decoded.parent = began.parent.as_deref().map(SagaName::named);
             }
             SagaChange::Answered(_)
             | SagaChange::Continued(_)
@@ -88,7 +88,7 @@ impl Sagas<'_> {
             | SagaChange::CursorsStored(())
             | SagaChange::Retried(()) => decoded.step = None,
             SagaChange::Planned(plan) => decoded.plan = Some(PlannedStep::of(plan)),
-            SagaChange::Called(job) => decoded.callee = Some(Callee::new(&job.application, None)),
+            SagaChange::Called(work) => decoded.callee = Some(Callee::new(&work.application, None)),
             SagaChange::Settled(settlement) => {
                 decoded.callee = settlement.answer().map(|(name, at)| Callee::new(name, Some(at)));
             }
@@ -209,7 +209,7 @@ impl Sagas<'_> {
                 command_json(command)
             }
             SagaChange::ChildEnded(has_replied) => json!({ "hasReplied": has_replied }),
-            SagaChange::Called(job) => json!({ "command": job.command }),
+            SagaChange::Called(work) => json!({ "command": work.command }),
             SagaChange::Settled(settlement) => json!({
                 "hasRun": settlement.has_run,
                 "isCompensation": settlement.is_compensation,

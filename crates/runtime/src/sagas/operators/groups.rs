@@ -89,13 +89,13 @@ impl Sagas<'_> {
         let mut counts = Vec::new();
         let mut groups = Groups::new();
         let mut has_too_many_causes = false;
-        let mut visit = |job: &str, record: &SagaRecord| {
-            add_to_counts(&mut counts, job, record.state());
+        let mut visit = |name: &str, record: &SagaRecord| {
+            add_to_counts(&mut counts, name, record.state());
             if record.has_trouble() {
                 // `is_held` (the saga waits for `resume` after a restore) does not affect the group, so skip that
                 // lookup.
                 let is_held = false;
-                let saga = SagaSummary::of(&SagaId::of_job(job), record, is_held, texts);
+                let saga = SagaSummary::of(&SagaId::named(name), record, is_held, texts);
                 has_too_many_causes |= !add_to_group(&mut groups, saga, seen);
             }
             true
@@ -112,15 +112,15 @@ impl Sagas<'_> {
 
         // The scan used the escaped command names. Unescape them here, once per count rather than once per saga.
         for counted in &mut counts {
-            counted.command = SagaId::of_job(&counted.command).parts().command;
+            counted.command = SagaId::named(&counted.command).parts().command;
         }
         Ok(SagaGroups { counts, groups, complete })
     }
 }
 
-/// Counts the saga with the name `job`. The sagas must be counted in the order of their names.
-fn add_to_counts(counts: &mut Vec<SagaCount>, job: &str, state: SagaState) {
-    let command = job.split('/').next().unwrap_or_default();
+/// Counts the saga with the name `name`. The sagas must be counted in the order of their names.
+fn add_to_counts(counts: &mut Vec<SagaCount>, name: &str, state: SagaState) {
+    let command = name.split('/').next().unwrap_or_default();
     // The sagas arrive sorted by command, so any existing counts for this command are at the end of the list.
     let mut of_command = counts.iter_mut().rev().take_while(|counted| counted.command == command);
     match of_command.find(|counted| counted.state == state) {

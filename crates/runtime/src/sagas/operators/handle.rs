@@ -97,7 +97,7 @@ impl<'n> Sagas<'n> {
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so
-    /// does [`Node::shutdown`](crate::Node::shutdown). Deliveries, sends and steps keep waiting.
+    /// does [`Node::shutdown`](crate::Node::shutdown). Deliveries, jobs and steps keep waiting.
     pub fn release_callers(self) {
         self.0.scheduler.release_callers();
     }
@@ -243,7 +243,7 @@ impl SagaHandle<'_> {
     ///
     /// So the first steps of such a saga may run and be compensated. A short saga may even succeed, so read its status
     /// afterwards. `not-found` then means that no committed row will begin the saga, unless an operator retries a dead
-    /// letter. But a saga that was sent with `after` is not found until it is due: give it a name, and remove its send.
+    /// letter. But a saga that was sent with `after` is not found until it is due: give it a name, and remove its job.
     ///
     /// # Errors
     /// `wrong-state` if the saga has answered. A retryable fault if a saga that was sent with `catga.send` has not

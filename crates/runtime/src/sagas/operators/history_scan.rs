@@ -168,7 +168,7 @@ impl Sagas<'_> {
     ) -> Result<Option<FoundSaga>, Fault> {
         let catalog = &self.0.scheduler.catalog;
         let stream = &event.meta.stream;
-        let Some(id) = stream.as_str().strip_prefix(PREFIX).map(SagaId::of_job) else {
+        let Some(id) = stream.as_str().strip_prefix(PREFIX).map(SagaId::named) else {
             return Ok(None);
         };
 

@@ -26,7 +26,7 @@ impl Sagas<'_> {
 
         let mut sagas = Vec::new();
         for stream in journal.stream_names(&pattern, limit)?.unwrap_or_default() {
-            let id = SagaId::of_job(&stream.as_str()[PREFIX.len()..]);
+            let id = SagaId::named(&stream.as_str()[PREFIX.len()..]);
             if let Some(saga) = self.item_of(&SagaFilter::default(), &id).await? {
                 let matched = Some(format!("key: {:.200}", saga.summary.key));
                 sagas.push(FoundSaga { matched, ..saga });

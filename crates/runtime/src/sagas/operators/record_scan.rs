@@ -80,7 +80,7 @@ impl<'a> Sagas<'a> {
                         None => true,
                     };
                     if passes && filter.text.is_some() {
-                        let id = SagaId::of_job(name);
+                        let id = SagaId::named(name);
                         passes = self.match_in_run(filter, &id, record).await?.is_some();
                     }
                     // If `visit` returns false, its page is full, and the next page begins with this saga.

@@ -173,7 +173,7 @@ pub(crate) async fn retry_blocked_by_code(scheduler: &Scheduler) -> Result<(), F
     let mut commits = Tasks::new();
     while let Some(ScannedRecord { name, offset, record }) = scan.next::<SagaRecord>().await? {
         if record.block.as_ref().is_some_and(|block| block.is_by_code) {
-            let id = SagaId::of_job(&name);
+            let id = SagaId::named(&name);
             let mut saga = Instance::of_record(id, Some((offset, record)));
             // Failed attempts may be stored in separate records. Load them, or the effect could not remove them.
             saga.failures = StepFailures::load(journal, &saga.id, &saga.record).await?;

@@ -56,8 +56,8 @@ type Replay = Result<Vec<String>, String>;
 pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, Fault> {
     let catalog = &Arc::new(catalog);
     let damaged = |why| Fault::new(FaultCode::Unreadable, format!("{}: {why}", run.stream));
-    let job = run.stream.as_str().strip_prefix(PREFIX).ok_or_else(|| damaged("it is no saga"))?;
-    let mut saga = Instance::of_record(SagaId::of_job(job), None);
+    let name = run.stream.as_str().strip_prefix(PREFIX).ok_or_else(|| damaged("it is no saga"))?;
+    let mut saga = Instance::of_record(SagaId::named(name), None);
     if run.events.is_empty() {
         return Err(damaged("the run has no events"));
     }

@@ -119,7 +119,7 @@ impl Sagas<'_> {
         for (id, record) in &sagas {
             // Each item takes further reads, so the time may also run out here.
             if page.items.len() >= ITEMS_MIN && is_spent() {
-                return Ok(FoundSagas { next: Some(id.job().into()), complete: false, ..page });
+                return Ok(FoundSagas { next: Some(id.name().into()), complete: false, ..page });
             }
             let matched = self.match_in_run(filter, id, record).await?;
             page.items.push(FoundSaga { matched, ..self.item_of_open(id, record).await? });
@@ -143,11 +143,11 @@ impl Sagas<'_> {
         }
         let texts = &self.0.scheduler.node.error_texts;
         let mut sagas = Vec::new();
-        let mut visit = |job: &str, record: &SagaRecord| {
+        let mut visit = |name: &str, record: &SagaRecord| {
             // Only the summary's `cause` (the id of the saga's group) is needed here. It does not depend on `is_held`,
             // so do not look up whether the saga waits for `resume` after a restore.
             let is_held = false;
-            let cause = || SagaSummary::of(&SagaId::of_job(job), record, is_held, texts).cause;
+            let cause = || SagaSummary::of(&SagaId::named(name), record, is_held, texts).cause;
             let has_wanted_cause =
                 filter.cause.is_none() || (record.has_trouble() && filter.cause == cause());
             if has_wanted_cause {
@@ -155,7 +155,7 @@ impl Sagas<'_> {
                 if sagas.len() == limit {
                     return false;
                 }
-                sagas.push((SagaId::of_job(job), record.clone()));
+                sagas.push((SagaId::named(name), record.clone()));
             }
             true
         };

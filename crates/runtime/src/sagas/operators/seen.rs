@@ -64,7 +64,7 @@ impl SagasSeen {
         if record.block.is_some() || !was_failing {
             return Ok(false);
         }
-        let id = SagaId::of_job(&saga.name);
+        let id = SagaId::named(&saga.name);
         let last = journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?;
         Ok(last.events.first().is_some_and(|event| event.meta.position.offset <= seen))
     }

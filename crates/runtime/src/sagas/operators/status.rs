@@ -129,7 +129,7 @@ impl SagaStatus {
             ended: history.ended_at,
             stream: saga.id.stream().to_string(),
             position: details.position,
-            parent: history.began.parent.as_deref().map(SagaName::of_job),
+            parent: history.began.parent.as_deref().map(SagaName::named),
             blocked_step: saga.record.block.as_ref().and_then(|block| block.step),
             repairs: details.repairs,
             call: RecordedCall {

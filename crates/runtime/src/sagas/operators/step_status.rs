@@ -247,7 +247,7 @@ impl StepStatus {
             result: completion.map(|completion| SagaAnswer::of(&completion.result, format)),
             code: code_of_result(history, step, catalog),
             failures: details.own.failures.clone(),
-            child: (plan.kind() == StepKind::Child).then(|| SagaName::of_job(&plan.target)),
+            child: (plan.kind() == StepKind::Child).then(|| SagaName::named(&plan.target)),
             callee: details.own.callee.clone(),
             attempts: failures.map_or(0, |failures| failures.attempts),
             last_error: last_failure.or(block.map(|block| &block.reason)).cloned(),
@@ -278,8 +278,8 @@ fn version_of_completion(step: &RecordedStep, details: &StepDetails) -> Option<u
 
 /// Computes [`StepStatus::target`].
 fn target_of(step: &RecordedStep) -> Option<String> {
-    let remote_job = step.remote.as_ref().and_then(|remote| remote.job.as_ref());
-    let target = remote_job.map_or(&step.plan.target, |job| &job.application);
+    let remote_work = step.remote.as_ref().and_then(|remote| remote.work.as_ref());
+    let target = remote_work.map_or(&step.plan.target, |work| &work.application);
     (!target.is_empty()).then(|| target.clone())
 }
 

@@ -30,12 +30,12 @@ pub struct SagaName {
 impl SagaName {
     /// The saga whose events are in `stream`; `None` if that is not the stream of a saga.
     pub fn of_stream(stream: &str) -> Option<Self> {
-        stream.strip_prefix(PREFIX).map(Self::of_job)
+        stream.strip_prefix(PREFIX).map(Self::named)
     }
 
     /// Parses a name of the form `COMMAND/KEY[/PRINCIPAL]`.
-    pub(crate) fn of_job(job: &str) -> Self {
-        let SagaParts { command, key, principal } = saga_parts(job);
+    pub(crate) fn named(name: &str) -> Self {
+        let SagaParts { command, key, principal } = saga_parts(name);
         Self { command, key, principal }
     }
 }

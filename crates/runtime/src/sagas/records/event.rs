@@ -17,7 +17,7 @@ use super::note::Note;
 use super::remote_step::Settlement;
 pub(crate) use super::stored_result::{ResultKind, StoredResult};
 use crate::base::placement::HashedShard;
-use crate::calls::RemoteJob;
+use crate::calls::RemoteWork;
 use crate::command::jobs::Cause;
 use crate::command::secrets::EncodedKey;
 use crate::command::stored::{
@@ -113,7 +113,7 @@ pub(crate) enum SagaChange {
     /// Names the other application that is to run the step. If the function has already ended, the event is about the
     /// step's compensation instead.
     #[prost(message, tag = "25")]
-    Called(Box<RemoteJob>),
+    Called(Box<RemoteWork>),
     /// Says whether the other application has run the step or its compensation.
     #[prost(message, tag = "26")]
     Settled(Settlement),
@@ -177,7 +177,7 @@ pub(crate) struct RunStart {
     /// The digest of the input of the first run. A repeated call with the saga's key must have the same digest.
     #[prost(fixed64, tag = "4")]
     pub(crate) digest: u64,
-    /// The offset of the send or the event that began the first run. `None` means "the offset of this `Began` event",
+    /// The offset of the job or the event that began the first run. `None` means "the offset of this `Began` event",
     /// which cannot be stored since it is not known before the commit.
     #[prost(uint64, optional, tag = "5")]
     pub(crate) events_from: Option<u64>,
@@ -185,7 +185,7 @@ pub(crate) struct RunStart {
     /// a [`Plan::cursor_name`].
     #[prost(btree_map = "string, message", tag = "6")]
     pub(crate) cursors: BTreeMap<String, EventCursor>,
-    /// If this saga is a child, the [job name](super::id::SagaId::job) of the parent that waits for it.
+    /// If this saga is a child, the [name](super::id::SagaId::name) of the parent that waits for it.
     #[prost(string, optional, tag = "7")]
     pub(crate) parent: Option<String>,
     /// A hash of the [element order](crate::command::payload_order::list_order) in the input that a caller passed to
@@ -196,7 +196,7 @@ pub(crate) struct RunStart {
     /// `events_from` on if the cause has no offset. `None` if the saga was stored without a cause.
     #[prost(message, optional, tag = "9")]
     pub(crate) cause: Option<Cause>,
-    /// If this saga is a child, the job name of its topmost ancestor. That ancestor and its descendants share their
+    /// If this saga is a child, the name of its topmost ancestor. That ancestor and its descendants share their
     /// [cursors](crate::sagas::waits::cursors). `None` for a saga that has no parent, or does not share cursors with
     /// it.
     #[prost(string, optional, tag = "10")]

@@ -166,7 +166,7 @@ impl StepFailures {
         }
 
         // Even with separate records, keep the step that has failed most often in the saga's record. The scheduler
-        // reads only that record when it counts the failing jobs.
+        // reads only that record when it counts the failing work items.
         let inline_count = if is_separate { 1 } else { INLINE_MAX };
         record.failures.clear();
         for &(_, step) in index.by_attempts.iter().rev().take(inline_count) {
@@ -181,5 +181,5 @@ impl StepFailures {
 /// It contains a hash of the saga's name rather than the name itself. One name can be a prefix of another, as with
 /// `checkout/1001` and `checkout/1001/ann`, and a scan would then find the records of both sagas.
 fn key_prefix(id: &SagaId) -> String {
-    format!("catga.agenda/step-failures/{}/", derived_key(id.job()))
+    format!("catga.agenda/step-failures/{}/", derived_key(id.name()))
 }

@@ -20,7 +20,7 @@ use crate::command::admission::former_keys::{check_sender_known, is_former_saga}
 use crate::command::commit::Writes;
 use crate::command::jobs::ids::{SagaParts, saga_parts, saga_stream};
 use crate::command::stored::derived_key;
-use crate::sagas::job::QUEUE;
+use crate::sagas::scheduled::QUEUE;
 use crate::scheduler::time::{Now, Time};
 
 /// The prefix of the streams and the records of sagas.
@@ -96,9 +96,9 @@ impl SagaId {
         Ok(if is_this_saga { former } else { self })
     }
 
-    /// The id of the saga with this [job name](Self::job).
-    pub(crate) fn of_job(job: &str) -> Self {
-        Self(StreamName::from_stored([PREFIX, job].concat()))
+    /// The id of the saga with this [name](Self::name).
+    pub(crate) fn named(name: &str) -> Self {
+        Self(StreamName::from_stored([PREFIX, name].concat()))
     }
 
     /// Derives a key for a call that has no idempotency key. The key depends on the
@@ -122,33 +122,33 @@ impl SagaId {
         &self.0
     }
 
-    /// The name of the saga as a job of the scheduler: the id without [`PREFIX`].
-    pub(crate) fn job(&self) -> &str {
+    /// The name of the saga as a work item of the scheduler: the id without [`PREFIX`].
+    pub(crate) fn name(&self) -> &str {
         &self.0.as_str()[PREFIX.len()..]
     }
 
     /// The command, the key and the principal.
     pub(crate) fn parts(&self) -> SagaParts {
-        saga_parts(self.job())
+        saga_parts(self.name())
     }
 
     /// The key of the saga's cancel request.
     pub(crate) fn cancel_key(&self) -> StreamName {
-        StreamName::from_stored([CANCEL_PREFIX, self.job()].concat())
+        StreamName::from_stored([CANCEL_PREFIX, self.name()].concat())
     }
 
-    /// Adds a wake-up to `writes`: a pointer (a record that tells the scheduler when a job is due) that makes the saga
-    /// due at once.
+    /// Adds a wake-up to `writes`: a pointer (a record that tells the scheduler when a work item is due) that makes the
+    /// saga due at once.
     ///
     /// The pointer's key has a random nonce, so that removing one wake-up never removes another.
     pub(crate) fn wake(&self, commands: &Commands, writes: &mut Writes) {
         if Failpoint::WakeUpsMerged.is_active() {
-            return writes.put(QUEUE.pointer(Time::default(), 1, self.job()), Bytes::new());
+            return writes.put(QUEUE.pointer(Time::default(), 1, self.name()), Bytes::new());
         }
 
         // Avoid the nonce zero. It is reserved for the pointers to the due times in `SagaRecord::alarms`.
         let nonce = commands.node.host.random().max(1);
-        writes.put(QUEUE.pointer(Now::of(commands).ready(), nonce, self.job()), Bytes::new());
+        writes.put(QUEUE.pointer(Now::of(commands).ready(), nonce, self.name()), Bytes::new());
     }
 
     /// Adds a cancel request to `writes`, and a wake-up so that the saga reads the request.
@@ -158,4 +158,4 @@ impl SagaId {
     }
 }
 
-catga_vocabulary::format_by!(Display for SagaId, |id, f| f.write_str(id.job()));
+catga_vocabulary::format_by!(Display for SagaId, |id, f| f.write_str(id.name()));

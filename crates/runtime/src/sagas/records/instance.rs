@@ -50,8 +50,8 @@ pub(crate) struct Instance {
     pub(crate) pending: Writes,
     /// An estimate of the size of `pending`.
     pub(crate) pending_bytes: usize,
-    /// The keys of the pointers (the records that tell the scheduler when a job is due) for which the scheduler has
-    /// woken this saga's worker. The next effect deletes them.
+    /// The keys of the pointers (the records that tell the scheduler when a work item is due) for which the scheduler
+    /// has woken this saga's worker. The next effect deletes them.
     pub(crate) pointers: Vec<StreamName>,
     /// Whether the saga may have [cursor records](crate::sagas::waits::cursors), which say up to where it or its
     /// children have received events. It must remove them before it ends.
@@ -98,7 +98,7 @@ impl Instance {
         self.history.ended_at.is_some()
     }
 
-    /// A unique name for `step`, or for its compensation once the function has ended. The keys of the sends, children
+    /// A unique name for `step`, or for its compensation once the function has ended. The keys of the jobs, children
     /// and remote calls of the step are derived from this name.
     ///
     /// The name contains the step's [`identity`](super::event::Plan::identity) and not its number, since the number

@@ -24,7 +24,7 @@ use prost::Message;
 
 pub use self::lost::LostStep;
 pub(crate) use self::lost::{FoundStep, has_called, last_answer, lost_steps};
-use crate::calls::RemoteJob;
+use crate::calls::RemoteWork;
 use crate::command::jobs::GotEvents;
 
 /// The content of a `Settled` event: a remote step or compensation has run, or will never run.
@@ -75,13 +75,13 @@ impl Settlement {
         Self { got: (!got.is_empty()).then(|| Box::new(got)), ..self }
     }
 
-    /// Adds the callee of `job` and the position of its answer, unless the command has not run.
-    pub(crate) fn answered_by(self, job: &RemoteJob, at: Position, is_external: bool) -> Self {
+    /// Adds the callee of `work` and the position of its answer, unless the command has not run.
+    pub(crate) fn answered_by(self, work: &RemoteWork, at: Position, is_external: bool) -> Self {
         if !self.has_run {
             return self;
         }
         Self {
-            application: job.application.clone(),
+            application: work.application.clone(),
             incarnation: at.incarnation,
             offset: at.offset.0,
             is_external,
@@ -121,7 +121,7 @@ impl SettledSteps {
 #[derive(Debug, Default)]
 pub(crate) struct RemoteStep {
     /// The call for the step; `None` if only the compensation is remote.
-    pub(crate) job: Option<RemoteJob>,
+    pub(crate) work: Option<RemoteWork>,
     /// True while it is not known whether the callee has run the step, or will.
     pub(crate) is_unsettled: bool,
     /// True if the step is settled, and has had an effect or may have had one.
@@ -131,7 +131,7 @@ pub(crate) struct RemoteStep {
     /// True if the callee has said that the handler of the compensation takes no `Tx`.
     pub(crate) is_compensation_external: bool,
     /// The call for the compensation, until it is settled.
-    pub(crate) compensation: Option<RemoteJob>,
+    pub(crate) compensation: Option<RemoteWork>,
     /// The number of settled calls for the compensation. The key of the next call depends on it.
     pub(crate) compensation_rounds: u32,
     /// True if an operator has replaced the compensation since its call began, so that the call must be withdrawn.
@@ -155,6 +155,6 @@ impl RemoteStep {
     /// True if the saga's compensations must wait for this step. They wait while it is unsettled, unless the program
     /// has marked it as `detached`.
     pub(crate) fn holds_up(&self) -> bool {
-        self.is_unsettled && self.job.as_ref().is_some_and(|job| !job.is_detached)
+        self.is_unsettled && self.work.as_ref().is_some_and(|work| !work.is_detached)
     }
 }

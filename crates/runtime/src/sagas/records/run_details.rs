@@ -150,7 +150,9 @@ impl RunDetails {
         }
 
         match change {
-            SagaChange::Called(job) => attempts.callee = Some(Callee::new(&job.application, None)),
+            SagaChange::Called(work) => {
+                attempts.callee = Some(Callee::new(&work.application, None))
+            }
             SagaChange::Settled(settlement) => {
                 if let Some(callee) = &mut attempts.callee {
                     callee.position = settlement.answer().map(|(_, position)| position);

@@ -41,7 +41,7 @@ use super::id_names::IdNames;
 use super::stand_ins::StandIns;
 use super::unclaimed::UnclaimedSteps;
 use crate::command::catalog::{Catalog, Handler, SagaHandler};
-use crate::command::jobs::CurrentJob;
+use crate::command::jobs::CurrentWork;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
@@ -59,9 +59,9 @@ pub(crate) struct Function {
     pub(crate) driver: Driver,
     /// The name of the saga.
     stream: StreamName,
-    /// The job context that all `saga.run` closures of the function share. `None` before the first attempt at such a
-    /// closure.
-    pub(crate) job: Option<CurrentJob>,
+    /// The work item context that all `saga.run` closures of the function share. `None` before the first attempt at
+    /// such a closure.
+    pub(crate) work: Option<CurrentWork>,
     /// The names that the function has passed to `saga.id`.
     pub(crate) ids: IdNames,
 
@@ -162,7 +162,7 @@ impl Function {
         Ok(Self {
             driver,
             stream: stream.clone(),
-            job: None,
+            work: None,
             ids: IdNames::of(history),
             numbers: BTreeMap::new(),
             open: BTreeMap::new(),

@@ -6,9 +6,9 @@
 //!
 //! - [`caller`] admits the call, commits the first effect of the saga, and waits.
 //! - [`progress`] reads whether the saga exists, has the same input, and has answered.
-//! - [`called_by_job`] decides which events the saga gets if a subscriber, a send or a step calls it.
+//! - [`called_by_work`] decides which events the saga gets if a subscriber, a job or a step calls it.
 
-mod called_by_job;
+mod called_by_work;
 mod caller;
 mod progress;
 

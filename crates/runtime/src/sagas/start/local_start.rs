@@ -29,7 +29,7 @@ pub(crate) struct LocalStarts(Mutex<Option<OfferTable>>);
 
 struct OfferTable {
     /// The offers, by the name of the saga.
-    by_job: BTreeMap<String, LocalStart>,
+    by_name: BTreeMap<String, LocalStart>,
     /// How many offers the table may hold.
     limit: usize,
 }
@@ -56,7 +56,7 @@ pub(super) struct Offer<'a> {
 impl LocalStarts {
     /// Accepts up to `limit` offers at a time.
     pub(crate) fn open(&self, limit: usize) {
-        *self.0.lock() = Some(OfferTable { by_job: BTreeMap::new(), limit });
+        *self.0.lock() = Some(OfferTable { by_name: BTreeMap::new(), limit });
     }
 
     /// Accepts no more offers, and drops the untaken ones. Their callers then watch the records of their sagas.
@@ -80,11 +80,11 @@ impl LocalStarts {
         let start = LocalStart { call, machine, answer: sender };
 
         let mut offered = self.0.lock();
-        let OfferTable { by_job, limit } = offered.as_mut()?;
-        if by_job.len() >= *limit || by_job.contains_key(id.job()) {
+        let OfferTable { by_name, limit } = offered.as_mut()?;
+        if by_name.len() >= *limit || by_name.contains_key(id.name()) {
             return None;
         }
-        by_job.insert(id.job().to_owned(), start);
+        by_name.insert(id.name().to_owned(), start);
         Some(Offer { starts: self, id, call, answer })
     }
 
@@ -111,12 +111,12 @@ impl LocalStarts {
     /// The offer is returned, so that the saga's function is dropped outside of the lock.
     fn remove(&self, id: &SagaId, only_of_call: Option<MessageId>) -> Option<LocalStart> {
         let mut offered = self.0.lock();
-        let by_job = &mut offered.as_mut()?.by_job;
-        let offering_call = by_job.get(id.job())?.call;
+        let by_name = &mut offered.as_mut()?.by_name;
+        let offering_call = by_name.get(id.name())?.call;
         if only_of_call.is_some_and(|call| call != offering_call) {
             return None;
         }
-        by_job.remove(id.job())
+        by_name.remove(id.name())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Waits for the start of a saga whose command was sent by a transaction in the program's own database.
 //!
-//! Such a saga begins in three stages: the transaction inserts a row, an inbox turns the row into a send, and the send
-//! begins the saga. Suppose a customer cancels an order right after its commit, when the saga is still a row or a send.
+//! Such a saga begins in three stages: the transaction inserts a row, an inbox turns the row into a job, and the job
+//! begins the saga. Suppose a customer cancels an order right after its commit, when the saga is still a row or a job.
 //! `not-found` would tell the program that there is nothing to cancel, and the saga would then run. So the cancel
 //! waits until the saga has begun.
 
@@ -17,11 +17,11 @@ use crate::sagas::{SagaId, SagaRuntime};
 /// The pauses between two checks. The first pauses are about as long as the inbox waits between its polls.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// Waits until no row and no send is left that would begin the saga `id`, and then returns true. The caller should look
+/// Waits until no row and no job is left that would begin the saga `id`, and then returns true. The caller should look
 /// for the saga again. Returns false at once if a row cannot begin such a saga at all.
 ///
 /// # Errors
-/// A retryable fault if a row or a send is still there after `limits.deadline`, or if the database is unavailable.
+/// A retryable fault if a row or a job is still there after `limits.deadline`, or if the database is unavailable.
 pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Result<bool, Fault> {
     let scheduler = &*sagas.scheduler;
     let SagaParts { command, key, principal } = id.parts();
@@ -40,10 +40,10 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
     };
     let wait = async {
         let mut repeated = 0;
-        // Check for the row first, then for the send. The inbox records the send before it removes the row, so the
+        // Check for the row first, then for the job. The inbox records the job before it removes the row, so the
         // opposite order could miss both.
         while tables.has_row(&command, &key).await.map_err(cannot_tell)?
-            || sagas.sends.will_begin(&command, &key).await?
+            || sagas.jobs.will_begin(&command, &key).await?
         {
             host.sleep(BACKOFF.delay(repeated, host.random())).await;
             repeated += 1;

@@ -1,4 +1,4 @@
-//! Reports the failure of a saga that a send has begun.
+//! Reports the failure of a saga that a job has begun.
 //!
 //! No caller gets the answer of such a saga, so its failure would go unnoticed. For example, a handler sends
 //! `ChargeInvoice`, whose saga answers with a fault. The worker then logs a warning and raises a finding.
@@ -8,7 +8,7 @@ use catga_vocabulary::{Fault, FaultCode, Offset};
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::stored_texts::cancel_reason;
-use crate::command::admission::job_keys;
+use crate::command::admission::work_keys;
 use crate::command::catalog::Catalog;
 use crate::command::jobs::ids::SagaParts;
 use crate::sagas::records::event::{ResultKind, SagaChange, SagaEvent, StepKind};
@@ -56,10 +56,10 @@ impl Failed {
     }
 }
 
-/// Reports the `failed` saga `id` if a send has begun it, whether from this application or from another.
+/// Reports the `failed` saga `id` if a job has begun it, whether from this application or from another.
 pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> Result<(), Fault> {
     let page = node.journal.stream_page(id.stream(), Offset::ZERO, 1).await?;
-    // A send sets `events_from` in the first event of its saga, and no other start does. Read that stored event
+    // A job sets `events_from` in the first event of its saga, and no other start does. Read that stored event
     // directly. A loaded saga would not help, since loading fills the field in, and so does each later run.
     if let Some(first) = page.events.first()
         && let Some(SagaChange::Began(began)) = SagaEvent::of(first)?.change
@@ -92,7 +92,7 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
 /// True if another application has begun the saga `id`, and does not wait for its end.
 fn is_sent_by_application(id: &SagaId) -> bool {
     let SagaParts { key, principal: owner, .. } = id.parts();
-    owner.as_deref() == Some(job_keys::OWNER) && key.contains(job_keys::SENT)
+    owner.as_deref() == Some(work_keys::OWNER) && key.contains(work_keys::SENT)
 }
 
 /// True if one of the `sagas`, or one of their descendants, was failing when it was cancelled.
@@ -120,5 +120,5 @@ fn was_failing(history: &RunHistory) -> bool {
 fn open_children(history: &RunHistory) -> impl Iterator<Item = SagaId> {
     let steps = history.steps.iter();
     let open = steps.filter(|step| step.plan.kind() == StepKind::Child && step.is_open());
-    open.map(|step| SagaId::of_job(&step.plan.target))
+    open.map(|step| SagaId::named(&step.plan.target))
 }

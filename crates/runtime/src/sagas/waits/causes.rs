@@ -16,8 +16,8 @@
 use catga_journal::Journal;
 use catga_vocabulary::Fault;
 
-use crate::calls::RemoteJob;
-use crate::command::jobs::{Cause, CauseOfJob, Chain, CurrentJob, GotEvents};
+use crate::calls::RemoteWork;
+use crate::command::jobs::{Cause, CauseOfWork, Chain, CurrentWork, GotEvents};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::replay::function::Function;
@@ -30,11 +30,11 @@ pub(crate) struct ChainRound {
 }
 
 impl Instance {
-    /// The cause for any send that the handler of `step` makes.
+    /// The cause for any job that the handler of `step` makes.
     ///
-    /// A saga that such a send begins is outside of this family, and cannot read the family's cursors. So a round
+    /// A saga that such a job begins is outside of this family, and cannot read the family's cursors. So a round
     /// begins after the last event that this saga has received. If the step repeats a command, as in a loop or a later
-    /// run, the round begins at the send itself.
+    /// run, the round begins at the job itself.
     pub(crate) fn cause_of_step(&self, step: u32) -> Cause {
         let history = &self.history;
         let step = history.step(step);
@@ -50,10 +50,10 @@ impl Instance {
         cause
     }
 
-    /// The cause of a `step` that another application runs as `job`.
+    /// The cause of a `step` that another application runs as `work`.
     ///
     /// The other application cannot read the cursors of this family, so the cause lists the received events.
-    pub(crate) fn cause_of_job(&self, step: u32, job: &RemoteJob) -> CauseOfJob {
+    pub(crate) fn cause_of_remote_work(&self, step: u32, work: &RemoteWork) -> CauseOfWork {
         let history = &self.history;
         let began = &history.began;
         let mut cause = self.cause_of_own_work();
@@ -63,11 +63,11 @@ impl Instance {
 
         let step = history.step(step);
         let settled = history.settled.as_deref();
-        let first_answer = settled.and_then(|steps| steps.first_answers.get(&job.application));
-        CauseOfJob {
+        let first_answer = settled.and_then(|steps| steps.first_answers.get(&work.application));
+        CauseOfWork {
             cause,
             began_ms: history.began_at.as_millis(),
-            recorded_ms: job.since_ms + 1,
+            recorded_ms: work.since_ms + 1,
             recorded_at: None,
             answered_at: first_answer.copied(),
             is_repeated: step.repetition > 0 || step.is_next_round,
@@ -108,19 +108,19 @@ impl Instance {
 
     /// Sets the cause for the closures that `function` has passed to `saga.run`. Call this before each attempt at one.
     ///
-    /// All closures of a function share one [`CurrentJob`], which saves an allocation for each closure.
+    /// All closures of a function share one [`CurrentWork`], which saves an allocation for each closure.
     pub(crate) fn set_cause_of_calls(&self, journal: &dyn Journal, function: &mut Function) {
-        let job = function.job.get_or_insert_with(|| {
-            let job = CurrentJob::of_cause(journal, self.cause_of_own_work());
-            function.driver.set_job(job.handle());
-            job
+        let work = function.work.get_or_insert_with(|| {
+            let work = CurrentWork::of_cause(journal, self.cause_of_own_work());
+            function.driver.set_job(work.handle());
+            work
         });
 
         // Begin a round once any step other than a timer has a result, since that step may have received an event or
         // begun a saga. Do the same in a later run, and if the saga has no cause.
         let RunHistory { began, has_result_besides_timers, .. } = &self.history;
         if began.cause.is_none() || began.run > 0 || *has_result_besides_timers {
-            job.change_cause(|cause| cause.begin_again(None));
+            work.change_cause(|cause| cause.begin_again(None));
         }
     }
 
@@ -146,8 +146,8 @@ impl Instance {
         let mut cause = began.cause.clone().unwrap_or_default();
         // A saga that was stored without a cause passes no offset on.
         cause.offset = if began.cause.is_some() { self.events_from() } else { None };
-        // A saga that an earlier release has begun may have this field. Its jobs must not go back to that cause, since
-        // the saga has not.
+        // A saga that an earlier release has begun may have this field. Its work items must not go back to that cause,
+        // since the saga has not.
         cause.replaced = None;
         cause.add(&began.input.name);
         cause

@@ -225,7 +225,7 @@ impl Instance {
 
     /// The name of this saga's family, which is the name of the root.
     pub(crate) fn family(&self) -> &str {
-        self.history.began.family.as_deref().unwrap_or(self.id.job())
+        self.history.began.family.as_deref().unwrap_or(self.id.name())
     }
 
     /// True unless this saga shares the cursors of a parent.
@@ -252,6 +252,6 @@ impl Instance {
 
     /// `/SAGA`, which ends the key of each record that this saga writes.
     fn suffix_of_saga(&self) -> String {
-        format!("/{:016x}", payload_hash(self.id.job().as_bytes()))
+        format!("/{:016x}", payload_hash(self.id.name().as_bytes()))
     }
 }

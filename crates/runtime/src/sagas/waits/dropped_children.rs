@@ -80,10 +80,10 @@ pub(crate) async fn is_lost_with_child(
     Ok(losers > 0)
 }
 
-/// True if the child `job`, or one of its descendants, has received an event and has used it for nothing but its
+/// True if the child `name`, or one of its descendants, has received an event and has used it for nothing but its
 /// answer. If the parent drops that answer, the event is lost.
-pub(crate) async fn answer_holds_event(scheduler: &Scheduler, job: &str) -> Result<bool, Fault> {
-    let mut next = Some(SagaId::of_job(job));
+pub(crate) async fn answer_holds_event(scheduler: &Scheduler, name: &str) -> Result<bool, Fault> {
+    let mut next = Some(SagaId::named(name));
     while let Some(id) = next.take() {
         let Some(saga) = Instance::load(scheduler.journal(), &id).await? else { break };
 
@@ -98,7 +98,7 @@ pub(crate) async fn answer_holds_event(scheduler: &Scheduler, job: &str) -> Resu
                 return Ok(true);
             }
             // The unused result is the answer of a child, which may in turn hold an event.
-            next = Some(SagaId::of_job(&plan.target));
+            next = Some(SagaId::named(&plan.target));
         }
     }
     Ok(false)
@@ -118,19 +118,19 @@ async fn is_lost(
 ) -> Result<bool, Fault> {
     let journal = scheduler.journal();
     let heirs_line =
-        [Some(heir.id.job()), heir.history.began.parent.as_deref(), Some(heir.family())];
+        [Some(heir.id.name()), heir.history.began.parent.as_deref(), Some(heir.family())];
 
     let mut holders = Vec::<Holder>::new();
     let mut next = Some(receiver.to_owned());
-    while let Some(job) = next.take() {
+    while let Some(name) = next.take() {
         // An event that has reached the heir, its parent or the root is not lost with a child.
-        if heirs_line.contains(&Some(job.as_str())) {
+        if heirs_line.contains(&Some(name.as_str())) {
             break;
         }
-        let Some(saga) = Instance::load(journal, &SagaId::of_job(&job)).await? else { break };
+        let Some(saga) = Instance::load(journal, &SagaId::named(&name)).await? else { break };
 
         let wait = saga.history.steps.iter().position(|step| match holders.last() {
-            Some(child) => step.plan.target == child.saga.id.job(),
+            Some(child) => step.plan.target == child.saga.id.name(),
             None => {
                 let completion = step.completion.as_ref();
                 step.plan.target == stream
@@ -174,7 +174,7 @@ async fn is_given_up_by_parent(journal: &dyn Journal, child: &Instance) -> Resul
     };
 
     // The parent has planned the child's step in the effect that began the child, so the search begins there.
-    let parent = SagaId::of_job(parent);
+    let parent = SagaId::named(parent);
     let before = start.saturating_sub(1);
     let page = journal.stream_page(parent.stream(), Offset(before), SEARCHED_MAX).await?;
 
@@ -183,7 +183,7 @@ async fn is_given_up_by_parent(journal: &dyn Journal, child: &Instance) -> Resul
         let event = SagaEvent::of(event)?;
         let is_about_child = step_of_child == Some(event.step);
         match event.change {
-            Some(SagaChange::Planned(plan)) if plan.target == child.id.job() => {
+            Some(SagaChange::Planned(plan)) if plan.target == child.id.name() => {
                 step_of_child = Some(event.step);
             }
             // Any result but a timeout is the answer of the child.

@@ -208,7 +208,7 @@ impl EventWaits {
         }
 
         for saga in woken {
-            SagaId::of_job(&saga).wake(commands, &mut writes);
+            SagaId::named(&saga).wake(commands, &mut writes);
             if writes.records.len() == BATCH {
                 sagas.scheduler.commit(std::mem::take(&mut writes)).await?;
             }

@@ -16,7 +16,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::listing::RecordScan;
 
-/// The record which says that a child has paused for an event. Both fields are job names.
+/// The record which says that a child has paused for an event. Both fields are names.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PauseNote {
     #[prost(string, tag = "1")]
@@ -31,7 +31,7 @@ impl Instance {
         if !self.is_root()
             && let Some(parent) = self.history.began.parent.clone()
         {
-            let saga = self.id.job().to_owned();
+            let saga = self.id.name().to_owned();
             let key = self.prefix_of_pauses() + &derived_key(&saga);
             self.pending.put(StreamName::from_stored(key), encode(&PauseNote { saga, parent }));
         }
@@ -64,12 +64,12 @@ impl Instance {
     ) -> Result<Option<String>, Fault> {
         let mut child = note.saga.clone();
         let mut parent = note.parent.clone();
-        while parent != self.id.job() {
+        while parent != self.id.name() {
             // The root has no parent, and may be costly to load.
             if parent == self.family() {
                 return Ok(None);
             }
-            let loaded = Self::load(journal, &SagaId::of_job(&parent)).await?;
+            let loaded = Self::load(journal, &SagaId::named(&parent)).await?;
             let grandparent = loaded.and_then(|saga| saga.history.began.parent);
             let Some(grandparent) = grandparent else { return Ok(None) };
             child = std::mem::replace(&mut parent, grandparent);
@@ -85,7 +85,7 @@ impl Instance {
 
 /// Also true while a new owner retries the saga, since that usually ends in the same pause.
 async fn is_still_paused(journal: &dyn Journal, note: &PauseNote) -> Result<bool, Fault> {
-    let id = SagaId::of_job(&note.saga);
+    let id = SagaId::named(&note.saga);
     let Some((_, record)) = read::<SagaRecord>(journal, id.stream()).await? else {
         return Ok(false);
     };

@@ -56,7 +56,7 @@ pub(crate) async fn wake_stranded(scheduler: &Scheduler) -> Result<(), Fault> {
         // limited number of replays per inspector. So each batch gets a new inspector.
         let inspector = Inspector::new(scheduler, WorkKind::Saga);
         for name in &batch.items {
-            let id = SagaId::of_job(name);
+            let id = SagaId::named(name);
             let must_wake = match Instance::load(&*node.journal, &id).await {
                 Ok(Some(saga)) => inspector.run(name, || is_stranded(scheduler, &saga)) == Ok(true),
                 Ok(None) => false,

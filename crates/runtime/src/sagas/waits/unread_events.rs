@@ -47,11 +47,11 @@ pub(crate) async fn saga_needing(
             .max_by_key(|event| event.version);
         // The name of a wait record is `STEP/SAGA`.
         if let Some(event) = newest_awaited
-            && let Some((step, job)) = name.split_once('/')
+            && let Some((step, saga_name)) = name.split_once('/')
             && let Ok(step) = step.parse::<usize>()
-            && checked.insert(format!("{job:?} {:?} {}", record.names, event.version))
+            && checked.insert(format!("{saga_name:?} {:?} {}", record.names, event.version))
         {
-            let id = SagaId::of_job(job);
+            let id = SagaId::named(saga_name);
             if is_unread(journal, &id, step, &record, event).await? {
                 return Ok(Some(id.to_string()));
             }

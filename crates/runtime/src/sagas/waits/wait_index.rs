@@ -124,7 +124,7 @@ impl WaitIndex {
             // The loop removes waiters from the group, so it looks up the next waiter each time.
             let mut from = Bound::Unbounded;
             while let Some(mut waiter) = group.range((from, Bound::Unbounded)).next().cloned() {
-                let key = wait_key(stream.as_str(), waiter.step, &SagaId::of_job(&waiter.saga));
+                let key = wait_key(stream.as_str(), waiter.step, &SagaId::named(&waiter.saga));
                 match read::<WaitRecord>(journal, &key).await? {
                     // The wait has ended.
                     None => _ = group.remove(&waiter),

@@ -14,8 +14,8 @@
 use std::pin::pin;
 
 use super::Worker;
-use crate::sagas::job::{QUEUE, command_in};
 use crate::sagas::machine::AwaitedCallees;
+use crate::sagas::scheduled::{QUEUE, command_in};
 use crate::scheduler::gate::Callee;
 use crate::scheduler::refusals;
 use crate::scheduler::waiting_room::Wait;
@@ -37,7 +37,7 @@ impl Worker<'_> {
         let Some(AwaitedCallees { called, away }) = machine.awaited_callees() else {
             return Next::AwaitAttempts;
         };
-        let command = command_in(&mailbox.job);
+        let command = command_in(&mailbox.name);
         let has_slot = called.iter().any(|callee| mailbox.is_at(&callee.gate))
             || called.iter().any(|callee| runner.try_move_to(&callee.gate, command, mailbox));
         if has_slot || !runner.can_park() {
@@ -57,7 +57,7 @@ impl Worker<'_> {
         // Wake-ups that no effect has deleted yet are parked too, so that the next worker deletes them.
         let mut pointers = std::mem::take(&mut self.pointers);
         let alarms = &machine.run.saga.record.alarms;
-        pointers.extend(alarms.iter().map(|alarm| QUEUE.pointer(*alarm, 0, &mailbox.job)));
+        pointers.extend(alarms.iter().map(|alarm| QUEUE.pointer(*alarm, 0, &mailbox.name)));
         let callees = [called, away].concat();
         mailbox.park(Wait {
             command: command.to_owned(),
@@ -81,7 +81,7 @@ impl Worker<'_> {
 
     /// Moves the worker from the slot of a callee into an ordinary one, which an attempt on this node needs.
     pub(super) async fn leave_callee(&self) {
-        let moved = self.runner.move_back(command_in(&self.mailbox.job), self.mailbox);
+        let moved = self.runner.move_back(command_in(&self.mailbox.name), self.mailbox);
         self.while_polling_attempts(pin!(moved)).await;
     }
 }

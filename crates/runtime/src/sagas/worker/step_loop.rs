@@ -46,7 +46,7 @@ impl Worker<'_> {
         loop {
             // The supervisor counts process crashes per `item`, to find work that keeps crashing the node. Include the
             // saga's version, so that a saga which advances between two crashes counts as a new item and is not blamed.
-            let item = (mailbox.job.as_str(), self.machine().run.saga.record.version);
+            let item = (mailbox.name.as_str(), self.machine().run.saga.record.version);
             let halt = {
                 let (supervised, pass_turn) =
                     mailbox.work.admit(item).await.map_err(StopReason::Interrupted)?;

@@ -26,10 +26,10 @@ use parking_lot::Mutex;
 use tracing::Instrument;
 
 use super::{StopReason, Worker};
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::supervisor::Attempt;
 use crate::command::catalog::{AttemptResult, JoinedError};
-use crate::command::commit::{JoinedJob, changed_meanwhile};
+use crate::command::commit::{JoinedWork, changed_meanwhile};
 use crate::command::stored::StoredCommand;
 use crate::sagas::machine::Machine;
 use crate::sagas::records::event::SagaEvent;
@@ -73,7 +73,7 @@ impl Worker<'_> {
         };
 
         let handler = &scheduler.joined_handlers[command.name.as_str()];
-        let joined = JoinedJob { origin: &origin, cause: Some(&cause), writes: &saga_writes };
+        let joined = JoinedWork { origin: &origin, cause: Some(&cause), writes: &saga_writes };
         let running = handler.try_joined(&command.payload, &self.context, &joined, None);
         let committed = self.while_polling_attempts(pin!(running.instrument(span))).await;
         if committed.is_ok() {
@@ -114,6 +114,6 @@ fn result_event(machine: &Machine, step: u32, answer: StepResult) -> Option<Saga
 fn result_of_error(error: JoinedError) -> AttemptResult {
     match error {
         Failure::Fault(fault) if fault.is_permanent() => Ok(StepResult::Fault(fault)),
-        error => Err(JobError::transient(error)),
+        error => Err(AttemptFailure::transient(error)),
     }
 }

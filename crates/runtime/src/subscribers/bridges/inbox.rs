@@ -100,7 +100,7 @@ pub struct Inbox {
     /// For some commands, by name: the version of a message that names none.
     assumed_versions: BTreeMap<&'static str, u32>,
     trusts_personal: bool,
-    /// True if messages are known by their ids: each needs one, and the ids of its sends derive from it. Otherwise they
+    /// True if messages are known by their ids: each needs one, and the ids of its jobs derive from it. Otherwise they
     /// are known by their offsets, and an id only reveals a message that was published twice.
     relies_on_ids: bool,
     ignores_ids: bool,
@@ -115,7 +115,7 @@ pub struct Inbox {
     is_own_database: bool,
     /// True if the key of a message becomes the key of the saga that its command begins.
     has_saga_keys: bool,
-    /// The retries and the timeout of each message. A message that becomes a send passes them on.
+    /// The retries and the timeout of each message. A message that becomes a job passes them on.
     policy: SendPolicy,
     /// The function that reads the source and runs the commands. `None` until the inbox is passed to `Builder::take`.
     pub(crate) run: Option<RunIntake>,
@@ -286,7 +286,7 @@ impl Inbox {
     }
 
     /// Limits the attempts at each message, and sets the delays between them. The later messages of a queue or a
-    /// partition wait meanwhile. A message that becomes a send, such as one whose handler takes no `Tx`, gets this
+    /// partition wait meanwhile. A message that becomes a job, such as one whose handler takes no `Tx`, gets this
     /// policy as its [`retry`](catga_vocabulary::SendOptions::retry).
     pub fn retry(mut self, retry: Retry) -> Self {
         self.policy.retry = Some(retry);

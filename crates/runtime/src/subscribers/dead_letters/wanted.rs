@@ -10,7 +10,7 @@ use crate::subscribers::renames::event_names::EventNames;
 
 /// True if a subscriber or an outbox takes the events with the name `event`.
 ///
-/// That subscriber may be missing from this node's program, as on a balanced node that only runs sends, or in the
+/// That subscriber may be missing from this node's program, as on a balanced node that only runs jobs, or in the
 /// former release during a rollout. So the subscribers that have a cursor in the journal count too.
 pub(crate) fn is_failure_wanted<'a>(
     commands: &'a Commands,

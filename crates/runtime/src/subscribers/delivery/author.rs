@@ -12,7 +12,7 @@ use super::run::{permanent, transient};
 use super::target::DeliveryError;
 use crate::command::effect::Author;
 use crate::command::jobs::names::Replaced;
-use crate::command::jobs::{Cause, SendOrigin};
+use crate::command::jobs::{Cause, JobOrigin};
 use crate::command::read_models::Guards;
 
 /// The [`Author`] of the effect of one delivery.
@@ -23,7 +23,7 @@ pub(super) struct DeliveryAuthor<'a> {
     context: &'a Context,
     /// The subscriber name from which the ids of sent commands derive. After a rename, it may be the former name.
     name: &'static str,
-    /// Says which event has led to the staged events and sends; `None` if neither is staged. Set by `prepare_sends`.
+    /// Says which event has led to the staged events and jobs; `None` if neither is staged. Set by `prepare_sends`.
     cause: Option<Cause>,
     /// True if the subscriber itself has staged events. Set by `prepare_sends`.
     has_events: bool,
@@ -108,15 +108,15 @@ impl Author for DeliveryAuthor<'_> {
         Ok(())
     }
 
-    fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> SendOrigin<'a> {
+    fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> JobOrigin<'a> {
         let meta = &self.event.meta;
-        // After a restore, an event that was delivered may fail. Its follow-up must not get the id of a lost send.
+        // After a restore, an event that was delivered may fail. Its follow-up must not get the id of a lost job.
         let suffix = if self.is_follow_up { "/or-else" } else { "" };
-        SendOrigin {
+        JobOrigin {
             context: self.context,
             id: meta.message_id,
             origin: format!("{}/{}/{}/{}{suffix}", self.name, meta.stream, meta.version, meta.at),
-            is_job: false,
+            is_joined: false,
             cause: self.cause.as_ref(),
             replaced,
         }

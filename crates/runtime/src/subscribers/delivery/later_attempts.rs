@@ -19,7 +19,7 @@ use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::target::DeliveryError;
 use crate::Pausable;
-use crate::base::job_error::JobErrorKind;
+use crate::base::attempt_failure::FailureKind;
 use crate::base::retry_hints::RetryHints;
 use crate::retry::{Next, OUTAGE_WAIT, Policy, Tally, decide};
 use crate::subscribers::cursors::cursor::EventPosition;
@@ -55,11 +55,11 @@ impl OwnershipEpoch<'_> {
                 return Ok(());
             }
             DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
-                (JobErrorKind::Transient, error)
+                (FailureKind::Transient, error)
             }
             DeliveryOutcome::Failed(
                 DeliveryError::Permanent(error) | DeliveryError::Unreadable(error),
-            ) => (JobErrorKind::Permanent, error),
+            ) => (FailureKind::Permanent, error),
         };
 
         let (policy, mut tally) = retries_of(&before, owner);
@@ -74,7 +74,7 @@ impl OwnershipEpoch<'_> {
             return Ok(());
         }
 
-        let is_transient = kind == JobErrorKind::Transient;
+        let is_transient = kind == FailureKind::Transient;
         let mut failed = FailedEvent::new(&event, attempt, &error, owner.wall_time());
         if is_transient {
             // A *doubtful* event may have failed only because a called system is down. If that outage has already made

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::target::DeliveryError;
+use crate::base::attempt_failure::FailureKind;
 use crate::base::context::NodeContext;
-use crate::base::job_error::JobErrorKind;
 use crate::base::retry_hints::RetryHints;
 use crate::retry::{Next, Policy, Tally, WorkClass, decide};
 use crate::subscribers::Subscription;
@@ -34,7 +34,7 @@ impl Subscription {
         let mut tally = Tally { attempts: *failed, since: None };
         let random = node.host.random();
         let next =
-            decide(&policy, &mut tally, JobErrorKind::Transient, hints, Duration::ZERO, random);
+            decide(&policy, &mut tally, FailureKind::Transient, hints, Duration::ZERO, random);
         *failed = tally.attempts;
         next
     }

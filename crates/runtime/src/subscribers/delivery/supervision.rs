@@ -12,7 +12,7 @@ use crate::base::error_texts::without_middle;
 use crate::base::retry_hints::text::TIMED_OUT;
 use crate::base::stored_texts;
 use crate::base::supervisor::{Interrupted, Work};
-use crate::base::telemetry::job_span;
+use crate::base::telemetry::work_span;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::subscribers::Subscription;
@@ -85,7 +85,7 @@ impl Subscription {
 
         if let Some(tracer) = tracer
             && let Some(mut span) =
-                job_span(tracer, self.name, event.meta.trace, started, error_text)
+                work_span(tracer, self.name, event.meta.trace, started, error_text)
         {
             span.kind = SpanKind::Consumer;
             span.set_text("catga.position", event.meta.position);

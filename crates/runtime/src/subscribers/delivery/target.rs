@@ -17,7 +17,7 @@ use super::methods::Method;
 use crate::base::context::NodeContext;
 use crate::base::retry_hints::RetryHints;
 use crate::base::work_error::WorkError;
-use crate::command::jobs::CurrentJob;
+use crate::command::jobs::CurrentWork;
 use crate::subscribers::bridges::{BridgeMonitor, Inbox, InboxTarget, OutboxTarget};
 
 /// What a subscription delivers its events to.
@@ -101,7 +101,7 @@ impl dyn DeliveryTarget + '_ {
 
             let has_tx = tx.is_some();
             let call = self.call(event, &delivery, &context, tx)?;
-            let call = CurrentJob::of_delivery(self.name(), event).handle().scope(call);
+            let call = CurrentWork::of_delivery(self.name(), event).handle().scope(call);
             // `CallSite::has_called` works only inside the `scope` below, so read it there and return it with the
             // error.
             let call = call.map_err(|error| (error, CallSite::has_called()));

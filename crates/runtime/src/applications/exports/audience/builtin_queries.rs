@@ -5,7 +5,7 @@
 //! | [`description`] | the exported messages, and the origin of this journal  | every caller                 |
 //! | [`page`]        | the next events to copy                                | every caller                 |
 //! | [`event_use`]   | the events that a moved module reads and records here  | every caller                 |
-//! | [`lost_query`]  | what this journal knows of its jobs, after a restore   | every caller                 |
+//! | [`lost_query`]  | what this journal knows of its work items, after a restore   | every caller                 |
 //! | [`decryption`]  | the plain text of a personal value                     | an export with `.people()`   |
 //! | [`saga_search`] | the saga with an idempotency key                       | other shards of this program |
 //! | [`people`]      | the key or the erasure of a person                     | other shards of this program |

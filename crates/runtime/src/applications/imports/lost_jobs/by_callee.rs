@@ -200,7 +200,7 @@ fn prefix(link: &Link) -> String {
     format!("catga.agenda/lost/{}/", link.application)
 }
 
-/// The name of the record of `job`. One effect of a saga may record the answers of several steps.
+/// The name of the record of `work`. One effect of a saga may record the answers of several steps.
 fn name_of(job: &LostJob) -> String {
     let step = job.step.unwrap_or_default();
     format!("{:016x}-{step:04x}-{}", job.position.offset.0, u8::from(job.is_compensation))

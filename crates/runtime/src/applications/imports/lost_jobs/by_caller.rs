@@ -22,7 +22,7 @@ use crate::applications::imports::resume::Lost;
 use crate::calls::receipt::{Direction, FoundReceipt, IN_MEMORY, ReceiptScan};
 use crate::calls::{Calls, Link};
 use crate::command::lineage::Lineage;
-use crate::jobs::stored::StoredSend;
+use crate::jobs::stored::StoredJob;
 use crate::sagas::has_called;
 
 /// A send that is repeated later than this runs again, since the callee has forgotten its key.
@@ -98,7 +98,7 @@ async fn unknown_sends(
         if receipt.step.is_some() {
             continue;
         }
-        let waiting = StoredSend::read(journal, &receipt.name).await?;
+        let waiting = StoredJob::read(journal, &receipt.name).await?;
         if waiting.is_none_or(|send| payload_hash(send.record.id.as_bytes()) != receipt.origin) {
             unknown.insert(receipt.origin);
             last_ms = last_ms.max(*at_ms);

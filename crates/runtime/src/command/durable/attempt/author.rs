@@ -10,22 +10,22 @@ use catga_engine::RecordedAnswer;
 use catga_vocabulary::{Failure, Fault, FaultCode, Offset, Staged, StreamName, Tx};
 
 use super::{CommandAttempt, Unanswered};
-use crate::command::admission::job_keys::is_job;
+use crate::command::admission::work_keys::is_remote_work;
 use crate::command::durable::conflict::{Conflict, Subject};
 use crate::command::durable::faults::unreadable_answer;
 use crate::command::durable::typed_call::UntypedAnswer;
 use crate::command::effect::Author;
 use crate::command::jobs::ids::{OF_MESSAGE, check_unused};
 use crate::command::jobs::names::Replaced;
-use crate::command::jobs::{Cause, CurrentJob, SendOrigin, cause_of_call};
+use crate::command::jobs::{Cause, CurrentWork, JobOrigin, cause_of_call};
 use crate::command::read_models::Guards;
 
 /// An attempt from the return of its handler to the proposal of its effect.
 pub(super) struct CommandAuthor<'t, 'r, 'a> {
     pub(super) attempt: &'t mut CommandAttempt<'r, 'a>,
     pub(super) answer: &'t UntypedAnswer,
-    /// The cause that the effect passes on. Set by `prepare_sends` if a job has called the command. Boxed, so that
-    /// other commands move and drop only a null pointer.
+    /// The cause that the effect passes on. Set by `prepare_sends` if a work item has called the command. Boxed, so
+    /// that other commands move and drop only a null pointer.
     pub(super) cause: Option<Box<Cause>>,
     /// The answer as the effect records it. Set by `encode_answer`.
     pub(super) recorded: RecordedAnswer,
@@ -36,7 +36,7 @@ pub(super) struct CommandAuthor<'t, 'r, 'a> {
 
 /// Why an attempt has proposed no effect.
 pub(super) enum Unproposed {
-    /// The `ReleaseGate` has refused the transaction, or the journal could not say what its sends need.
+    /// The `ReleaseGate` has refused the transaction, or the journal could not say what its jobs need.
     NotAdmitted(Fault),
     /// The handler's answer is of a kind that is not recorded.
     UnrecordedAnswer,
@@ -61,8 +61,8 @@ impl<'t, 'r, 'a> CommandAuthor<'t, 'r, 'a> {
 impl Author for CommandAuthor<'_, '_, '_> {
     type Error = Unproposed;
 
-    fn job(&self) -> Option<&str> {
-        self.attempt.run.call.joined.map(|job| job.origin)
+    fn work(&self) -> Option<&str> {
+        self.attempt.run.call.joined.map(|work| work.origin)
     }
 
     /// Waits at the `ReleaseGate`, which holds back events that a node of an older release cannot read.
@@ -85,23 +85,23 @@ impl Author for CommandAuthor<'_, '_, '_> {
         let journal = &*run.path.commands.node.journal;
         let context = run.context;
 
-        // For a broker's message, check that the ids of its sends are not in use. The ids derive from the job's
-        // `origin`, a text that names the job, and only a broker's message can arrive twice with the same origin.
-        if let Some(job) = run.call.joined
-            && job.origin.starts_with(OF_MESSAGE)
+        // For a broker's message, check that the ids of its jobs are not in use. The ids derive from the work item's
+        // `origin`, a text that names the item, and only a broker's message can arrive twice with the same origin.
+        if let Some(work) = run.call.joined
+            && work.origin.starts_with(OF_MESSAGE)
             && self.answer.is_ok()
             && tx.has_sends()
         {
             let sends = tx.staged_sends();
-            let check = Box::pin(check_unused(journal, context, job.origin, &sends));
+            let check = Box::pin(check_unused(journal, context, work.origin, &sends));
             check.await.map_err(Unproposed::NotAdmitted)?;
         }
 
         // Find the cause only if the effect passes it on, since that may take a read of the journal. The effect passes
-        // it on if the transaction has sends, or if the command runs as a job of another application.
-        let calling_job = CurrentJob::of_call(journal, context);
-        if calling_job.is_some() && (tx.has_sends() || is_job(context)) {
-            let cause = cause_of_call(calling_job, journal, run.path.name, run.call.id).await;
+        // it on if the transaction has jobs, or if the command runs as a work item of another application.
+        let calling_work = CurrentWork::of_call(journal, context);
+        if calling_work.is_some() && (tx.has_sends() || is_remote_work(context)) {
+            let cause = cause_of_call(calling_work, journal, run.path.name, run.call.id).await;
             self.cause = cause.map_err(Unproposed::NotAdmitted)?;
         }
         Ok(())
@@ -112,7 +112,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
     ///
     /// A `Forbidden` rejection depends on the grants of the caller, which may change, so normally it is not recorded.
     /// Nor is `Unauthenticated`: a retry with the right password counts as the same command, and must succeed.
-    /// Both are recorded for a send or a step: a job has no grants, and would keep retrying after an unrecorded answer.
+    /// Both are recorded for a job or a step: a work item has no grants, and would keep retrying after an unrecorded
+    /// answer.
     fn encode_answer(&mut self) -> Result<usize, Unproposed> {
         let run = &*self.attempt.run;
         let encode =
@@ -171,23 +172,23 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Ok(())
     }
 
-    fn send_origin<'s>(&'s self, replaced: Option<&'s Replaced>) -> SendOrigin<'s> {
+    fn send_origin<'s>(&'s self, replaced: Option<&'s Replaced>) -> JobOrigin<'s> {
         let run = &*self.attempt.run;
         let call = &run.call;
         let origin = match call.joined {
-            Some(job) => job.origin.to_owned(),
+            Some(work) => work.origin.to_owned(),
             // With the time, since a journal that has gone back hands out the ids of lost commands again.
             None => {
                 let incarnation = run.path.commands.node.journal.incarnation();
                 format!("{incarnation}/{}/{}", call.id, call.at.as_millis())
             }
         };
-        SendOrigin {
+        JobOrigin {
             context: run.context,
             id: call.id,
             origin,
-            is_job: call.joined.is_some(),
-            cause: call.joined.map_or(self.cause.as_deref(), |job| job.cause),
+            is_joined: call.joined.is_some(),
+            cause: call.joined.map_or(self.cause.as_deref(), |work| work.cause),
             replaced,
         }
     }

@@ -10,8 +10,8 @@ use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{Context, EncodedRejection, Failure, Fault};
 
 use super::author::{CommandAuthor, Unproposed};
-use crate::command::admission::job_keys::is_job;
-use crate::command::commit::{JoinedJob, Proposal, Writes, add_receipt};
+use crate::command::admission::work_keys::is_remote_work;
+use crate::command::commit::{JoinedWork, Proposal, Writes, add_receipt};
 use crate::command::durable::run::Run;
 use crate::command::effect::Draft;
 use crate::command::jobs::PassedCause;
@@ -48,10 +48,10 @@ impl CommandAuthor<'_, '_, '_> {
         add_receipt(run.context, &mut effect);
         path.handled.add_to(&commands.node, path.name, &mut effect);
 
-        // If the command is a send or a saga step of another application, record its cause for the subscribers of the
+        // If the command is a job or a saga step of another application, record its cause for the subscribers of the
         // events.
         if let Some(cause) = &self.cause
-            && is_job(run.context)
+            && is_remote_work(run.context)
             && !effect.events.is_empty()
         {
             effect.records.extend(PassedCause::annotation(cause));
@@ -65,7 +65,7 @@ impl CommandAuthor<'_, '_, '_> {
             None => catalog.admit_reply(path.name),
         }
         match run.call.joined {
-            Some(job) => answer_job(job, code, &mut effect)?,
+            Some(work) => answer_work(work, code, &mut effect)?,
             None => answer_caller(run, code, &mut effect),
         }
 
@@ -94,8 +94,12 @@ fn answer_caller(run: &Run<'_>, code: Option<&'static str>, effect: &mut Effect)
     }
 }
 
-/// Moves the answer from `effect` into the writes of `job`, since no caller can ask for it.
-fn answer_job(job: &JoinedJob<'_>, code: Option<&str>, effect: &mut Effect) -> Result<(), Fault> {
+/// Moves the answer from `effect` into the writes of `work`, since no caller can ask for it.
+fn answer_work(
+    work: &JoinedWork<'_>,
+    code: Option<&str>,
+    effect: &mut Effect,
+) -> Result<(), Fault> {
     let answer = match take(&mut effect.answer) {
         RecordedAnswer::Reply(reply) => StepResult::Reply(reply),
         RecordedAnswer::Rejection(payload) => {
@@ -104,13 +108,13 @@ fn answer_job(job: &JoinedJob<'_>, code: Option<&str>, effect: &mut Effect) -> R
         RecordedAnswer::None => return Err(Fault::internal("a command has no answer")),
     };
 
-    // `effect.answer` is now unused, so it carries the job's cause to the subscribers of the events.
-    if let Some(cause) = job.cause
+    // `effect.answer` is now unused, so it carries the work item's cause to the subscribers of the events.
+    if let Some(cause) = work.cause
         && (cause.is_event() || cause.follows_failure)
         && !effect.events.is_empty()
     {
         effect.answer = PassedCause::answer(cause);
     }
-    (job.writes)(answer)?.join(effect);
+    (work.writes)(answer)?.join(effect);
     Ok(())
 }

@@ -39,8 +39,8 @@ pub(crate) struct ForwardedCommand {
     pub(crate) acks: SessionAcks,
     /// The context of the call, with the message id and the remaining time filled in.
     pub(crate) context: Context,
-    /// Set if a job has called the command: the event or command that led to that job. The command's sends inherit this
-    /// cause.
+    /// Set if a work item has called the command: the event or command that led to that item. The command's jobs
+    /// inherit this cause.
     pub(crate) cause: Option<Box<Cause>>,
     pub(crate) placement: Placement,
     /// True if this node may reject the command early under overload.

@@ -50,7 +50,7 @@ fn needs_handler(effect: &Effect) -> bool {
         return true;
     }
     !effect.records.iter().all(|record| {
-        is_of_person(record) || is_of_job_or_subscriber(&record.key) || is_registration(&record.key)
+        is_of_person(record) || is_of_background_work(&record.key) || is_registration(&record.key)
     })
 }
 
@@ -63,16 +63,16 @@ fn is_allowed_condition(effect: &Effect, condition: &Condition) -> bool {
             true
         }
         Condition::RecordAt { key, .. } | Condition::StreamAbsent { stream: key } => {
-            is_of_job_or_subscriber(key)
+            is_of_background_work(key)
         }
         _ => false,
     }
 }
 
-/// True for the records and streams of jobs and subscribers, which a follower may write without a handler.
+/// True for the records and streams of work items and subscribers, which a follower may write without a handler.
 ///
 /// A new kind of record belongs below `catga.agenda/`.
-fn is_of_job_or_subscriber(key: &StreamName) -> bool {
+fn is_of_background_work(key: &StreamName) -> bool {
     let kind_and_rest = key.as_str().strip_prefix("catga.").and_then(|rest| rest.split_once('/'));
     matches!(
         kind_and_rest,

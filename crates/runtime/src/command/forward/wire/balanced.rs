@@ -17,7 +17,7 @@ pub(crate) struct LeaderHead {
     /// The leader's journal time.
     #[prost(uint64, tag = "3")]
     pub(crate) time_ms: u64,
-    /// The leader's estimate of the number of waiting sends, which a follower checks against `limits.sends`.
+    /// The leader's estimate of the number of waiting jobs, which a follower checks against `limits.sends`.
     #[prost(uint64, tag = "4")]
     pub(crate) sends: u64,
     /// True if the leader has the handler of the command that the request named.

@@ -62,8 +62,8 @@ pub(crate) struct Command {
     /// The version of the command's schema.
     #[prost(uint32, tag = "24")]
     pub(crate) version: u32,
-    /// Set if a job has called the command: the event or command that led to that job. The command's sends inherit this
-    /// cause.
+    /// Set if a work item has called the command: the event or command that led to that item. The command's jobs
+    /// inherit this cause.
     #[prost(message, optional, boxed, tag = "25")]
     pub(crate) cause: Option<Box<Cause>>,
     /// Identifies the executable and the type that have written the payload; zero if unknown.
@@ -78,7 +78,7 @@ pub(crate) struct Command {
     /// place of `hashes`.
     #[prost(message, optional, tag = "29")]
     pub(crate) keyed_hashes: Option<PayloadHashes>,
-    /// Set if the command is a send or a step of another application.
+    /// Set if the command is a job or a step of another application.
     #[prost(message, optional, boxed, tag = "30")]
     pub(crate) receipt: Option<Box<ReceiptRecord>>,
     /// The command in whose scope the idempotency key is recorded, if that is another one.

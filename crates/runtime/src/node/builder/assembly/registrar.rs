@@ -22,7 +22,7 @@ use super::current_views::WithCurrentViews;
 use super::timed_dispatch::TimedDispatch;
 use crate::StartFault;
 use crate::applications::is_command;
-use crate::applications::shards::passed_job::UnlessPassedJob;
+use crate::applications::shards::passed_work::UnlessPassedWork;
 use crate::command::durable::{
     CommandPath, CommandVersions, DurableDispatch, LayeredService, UntypedDispatch,
 };
@@ -97,7 +97,8 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
 
         self.assembly.durable.push(Box::new(move |registry, remote, joined, commands, metrics| {
             let path = CommandPath::new(CommandVersions::of::<M>(), views, commands, metrics);
-            // Peers and jobs call the handler without the edge layers, which wrap only the calls made on this node.
+            // Peers and work items call the handler without the edge layers, which wrap only the calls made on this
+            // node.
             UntypedDispatch::new::<M, S, H>(path.clone(), service.clone()).register(remote, joined);
             registry.insert::<M>(DurableDispatch { path, service, edge });
         }));
@@ -116,9 +117,9 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         let profiler = self.assembly.profiler.clone();
         self.assembly.registry.insert::<M>(TimedDispatch { handler, profiler });
 
-        // A job can also run a command, but must skip the edge layers. So add a second dispatch without them to the
-        // catalog, where jobs look up their handlers. The condition is constant, so that this code is not generated for
-        // queries.
+        // A work item can also run a command, but must skip the edge layers. So add a second dispatch without them to
+        // the catalog, where items look up their handlers. The condition is constant, so that this code is not
+        // generated for queries.
         if const { is_command::<M>() } {
             let handler = PlainDispatch::new(self.service.clone(), self.handler_layers.clone());
             let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
@@ -158,18 +159,18 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
 
         let layers = self.all_layers.clone();
         let views = self.views.clone();
-        self.assembly.sagas.push(Box::new(move |registry, jobs, metrics| {
-            let sagas = jobs.sagas.clone();
+        self.assembly.sagas.push(Box::new(move |registry, scheduling, metrics| {
+            let sagas = scheduling.sagas.clone();
             let metrics = metrics.handler(M::NAME).of_saga();
 
-            // A saga that a job (a send or a parent saga) starts must skip all layers. A job from another shard arrives
-            // through this dispatch, so the layers need the wrapper `UnlessPassedJob`, which skips them for such a job.
-            // The edge layers have that wrapper already. Add it here only if there are handler layers too, that is, if
-            // `H` is not zero-sized.
+            // A saga that a work item (a job or a parent saga) starts must skip all layers. An item from another shard
+            // arrives through this dispatch, so the layers need the wrapper `UnlessPassedWork`, which skips them for
+            // such an item. The edge layers have that wrapper already. Add it here only if there are handler layers
+            // too, that is, if `H` is not zero-sized.
             if const { size_of::<H>() == 0 } {
                 registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             } else {
-                let layers = Arc::new(UnlessPassedJob(layers));
+                let layers = Arc::new(UnlessPassedWork(layers));
                 registry.insert::<M>(SagaDispatch { sagas, layers, views, metrics });
             }
         }));

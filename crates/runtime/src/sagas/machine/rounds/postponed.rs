@@ -1,9 +1,9 @@
 //! Pauses a postponed saga if the awaited event is the kind of event that has postponed it.
 //!
-//! A saga whose job was postponed gets the events since the cause of the first job, so a postponed reminder sees an
-//! earlier payment. But suppose each heartbeat postpones a watchdog, whose saga then waits for the next heartbeat. That
-//! saga must not get the earlier ones. A reminder that each partial payment postpones must, and to the runtime the two
-//! programs look the same.
+//! A saga whose work item was postponed gets the events since the cause of the first item, so a postponed reminder sees
+//! an earlier payment. But suppose each heartbeat postpones a watchdog, whose saga then waits for the next heartbeat.
+//! That saga must not get the earlier ones. A reminder that each partial payment postpones must, and to the runtime the
+//! two programs look the same.
 
 use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
@@ -15,7 +15,7 @@ pub(super) const POSTPONED: &str = "it came before the saga's job was postponed 
                                     before the new `tx.send` if earlier events do not count";
 
 impl EventWait<'_> {
-    /// The events from `event` up to the postponement of the saga's job. `None` unless `event` precedes the
+    /// The events from `event` up to the postponement of the saga's work item. `None` unless `event` precedes the
     /// postponement, and the postponing effect has an awaited event too.
     pub(super) async fn before_postponement(
         &self,
@@ -34,7 +34,7 @@ impl EventWait<'_> {
         let Some(next) = next.filter(|next| next.meta.position.offset.0 == offset) else {
             return Ok(None);
         };
-        // A command's own events count for its job, and the event that has triggered a subscriber does not.
+        // A command's own events count for its work item, and the event that has triggered a subscriber does not.
         let version = trigger_version.max(next.meta.version - 1);
         let last = EventCursor { offset, version };
         Ok((first.version <= version).then_some(MissedEvents { first: Some(first), last }))

@@ -58,8 +58,8 @@ impl EventWait<'_> {
                 index.lock().add(received, meta.position.offset);
 
                 if received == self.cursor
-                    && let Some(job) = meta.stream.as_str().strip_prefix(PREFIX)
-                    && let Some(other) = Instance::load(journal, &SagaId::of_job(job)).await?
+                    && let Some(name) = meta.stream.as_str().strip_prefix(PREFIX)
+                    && let Some(other) = Instance::load(journal, &SagaId::named(name)).await?
                     && other.chain().is_some_and(|round| round.chain == chain)
                     && other.family() != saga.family()
                 {

@@ -16,7 +16,7 @@ use super::groups::{count_before_rival, group_of};
 use super::renewal::renew_waits;
 use super::searching::AwaitedEvent;
 use super::{Signals, WaitKey, matcher_of};
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::unreadable;
 use crate::sagas::machine::attempts::UnrecordedResult;
@@ -80,7 +80,7 @@ impl Signals {
         let watched_from = journal.applied().get();
 
         for step in children {
-            let id = SagaId::of_job(&saga.history.step(step).plan.target);
+            let id = SagaId::named(&saga.history.step(step).plan.target);
             let has_outcome = saga.history.outcome.is_some();
             // Skip a child that still has a record, since it has not ended. While the function runs, also skip a child
             // that it does not await. Its answer is left for later, when this function or a new release may ask for it.
@@ -101,7 +101,7 @@ impl Signals {
             } else {
                 let plan = &saga.history.step(step).plan;
                 let result = current_result(&scheduler.catalog, plan, answer);
-                let result = result.map_err(JobError::permanent_because);
+                let result = result.map_err(AttemptFailure::permanent_because);
                 signals.push(Signal { offset: child.loaded_upto, index: 0, step, result });
             }
         }

@@ -1,7 +1,7 @@
 //! Turns the pending changes of a saga into the writes of one effect, and notes the commit of that effect.
 //!
 //! Besides the new events, the effect writes the saga's record. It also keeps one *pointer* for each of the record's
-//! *alarms* (due times). A pointer is a small record by which the scheduler finds a due job.
+//! *alarms* (due times). A pointer is a small record by which the scheduler finds a due work item.
 //!
 //! The effect has the condition that the saga's record is unchanged. So if two nodes run the same saga, only one effect
 //! counts.
@@ -11,8 +11,8 @@ use catga_vocabulary::{Fault, Offset};
 use super::Instance;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::command::stored::encode;
-use crate::sagas::job::QUEUE;
 use crate::sagas::records::event::SagaEvent;
+use crate::sagas::scheduled::QUEUE;
 use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Clock, Time};
 
@@ -70,7 +70,7 @@ impl Instance {
             return;
         }
 
-        let pointer_of = |alarm: &Time| QUEUE.pointer(*alarm, 0, self.id.job());
+        let pointer_of = |alarm: &Time| QUEUE.pointer(*alarm, 0, self.id.name());
         for alarm in alarms {
             let key = pointer_of(alarm);
             // The scheduler may have woken the saga for an alarm that the saga does not find due yet, for example after

@@ -40,7 +40,7 @@ pub struct LostStep {
     pub at: Timestamp,
 }
 
-/// A [`LostStep`], with what the list of lost jobs needs in addition.
+/// A [`LostStep`], with what the list of lost work items needs in addition.
 pub(crate) struct FoundStep {
     pub(crate) step: LostStep,
     /// The effect that has recorded the answer in this journal.
@@ -70,12 +70,12 @@ pub(crate) async fn lost_steps(
         for recorded in &page.events {
             let event = SagaEvent::of(recorded)?;
             if let Some(SagaChange::Settled(settlement)) = event.change
-                && let Some(job) = recorded.meta.stream.as_str().strip_prefix(PREFIX)
+                && let Some(saga_name) = recorded.meta.stream.as_str().strip_prefix(PREFIX)
                 && settlement.application == application
                 && settlement.incarnation != restored.incarnation
                 && settlement.offset > common
             {
-                let SagaParts { command, key, principal } = SagaId::of_job(job).parts();
+                let SagaParts { command, key, principal } = SagaId::named(saga_name).parts();
                 let step = LostStep {
                     command,
                     key,
@@ -121,7 +121,7 @@ pub(crate) async fn has_called(
     journal: &dyn Journal,
     receipt: &Receipt,
 ) -> Result<Option<bool>, Fault> {
-    let Some(saga) = Instance::load(journal, &SagaId::of_job(&receipt.name)).await? else {
+    let Some(saga) = Instance::load(journal, &SagaId::named(&receipt.name)).await? else {
         return Ok(Some(false));
     };
     // Only the steps of the current run are loaded. A saga that has got past the receipt's run, or has ended so long
@@ -136,7 +136,7 @@ pub(crate) async fn has_called(
         let is_called = if receipt.is_compensation {
             remote.compensation.is_some() || remote.compensation_rounds > 0
         } else {
-            remote.job.is_some()
+            remote.work.is_some()
         };
         let origin = saga.origin_as(number, step.identity, receipt.is_compensation);
         if is_called && payload_hash(origin.as_bytes()) == receipt.origin {

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::recorded_step::Completion;
 use super::{CompensationState, LastCommand, RecordedStep, RunHistory, RunOutcome};
-use crate::calls::RemoteJob;
+use crate::calls::RemoteWork;
 use crate::command::stored::StoredCommand;
 use crate::sagas::records::event::{
     EventCursor, MissedEvents, Plan, SagaChange, SagaEvent, StepKind, StoredResult,
@@ -62,7 +62,7 @@ impl RunHistory {
             }
             SagaChange::Ended(_) => self.ended_at = Some(at),
             SagaChange::CursorsStored(()) => self.has_stored_cursors = true,
-            SagaChange::Called(job) => self.bind_to_callee(number, *job)?,
+            SagaChange::Called(work) => self.bind_to_callee(number, *work)?,
             SagaChange::Settled(settlement) => {
                 self.step_mut(number)?.remote.as_mut()?.settle(&settlement);
                 self.settled.get_or_insert_default().add(&settlement, at);
@@ -250,17 +250,17 @@ impl RunHistory {
         Some(name)
     }
 
-    /// Notes that another application runs the step `number`. If the function has ended, `job` is the call for the
+    /// Notes that another application runs the step `number`. If the function has ended, `work` is the call for the
     /// step's compensation instead.
-    fn bind_to_callee(&mut self, number: u32, job: RemoteJob) -> Option<()> {
+    fn bind_to_callee(&mut self, number: u32, work: RemoteWork) -> Option<()> {
         let remote = self.steps.get_mut(number as usize)?.remote.get_or_insert_default();
         self.has_remote_steps = true;
-        self.has_detached_steps |= job.is_detached;
+        self.has_detached_steps |= work.is_detached;
 
         if self.outcome.is_some() {
-            remote.compensation = Some(job);
+            remote.compensation = Some(work);
         } else {
-            remote.job = Some(job);
+            remote.work = Some(work);
             remote.is_unsettled = true;
             self.unsettled.insert(number);
         }

@@ -86,7 +86,7 @@ impl RecordedStep {
 
     /// True if another application runs the step.
     pub(crate) fn is_remote(&self) -> bool {
-        self.remote.as_ref().is_some_and(|remote| remote.job.is_some())
+        self.remote.as_ref().is_some_and(|remote| remote.work.is_some())
     }
 
     /// True if the compensation was sent to another application, which has not said yet whether it has run.

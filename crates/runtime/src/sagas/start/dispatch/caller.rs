@@ -20,15 +20,15 @@ use catga_vocabulary::{
 };
 
 use super::progress::{Input, Progress};
-use super::{KEY_BYTES_MAX, called_by_job};
+use super::{KEY_BYTES_MAX, called_by_work};
 use crate::base::context::{check_incarnation, last_event};
 use crate::base::race::unless;
 use crate::base::reads::Reads;
 use crate::command::admission::call_context::idempotency_key;
-use crate::command::admission::job_keys::{JobMark, is_job};
+use crate::command::admission::work_keys::{WorkMark, is_remote_work};
 use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
 use crate::command::commit::Writes;
-use crate::command::jobs::{Cause, CurrentJob};
+use crate::command::jobs::{Cause, CurrentWork};
 use crate::command::read_models::Views;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::{StoredContext, read};
@@ -76,7 +76,7 @@ impl<'a> Caller<'a> {
             let digest = (self.schemas.digest)(&command.payload);
             let input = Input { payload: &command.payload, digest, order };
             self.check_context()?;
-            // If a delivery, a send or a step makes this call, the guard keeps sagas running while the node drains.
+            // If a delivery, a job or a step makes this call, the guard keeps sagas running while the node drains.
             let _awaited = self.sagas.scheduler.admit_caller()?;
 
             // The effect needs no hash of the payload, since the saga's own stream reveals a repeated call.
@@ -100,9 +100,10 @@ impl<'a> Caller<'a> {
 
             let id = self.saga_id(&command.name, call.id).await?;
             let journal = &*commands.node.journal;
-            let job = CurrentJob::of_call(journal, context);
+            let work = CurrentWork::of_call(journal, context);
             let mut offer = None;
-            let cause = called_by_job::cause(job.as_ref(), journal, &command.name, call.id).await?;
+            let cause =
+                called_by_work::cause(work.as_ref(), journal, &command.name, call.id).await?;
             // A call with neither a key nor a caller-supplied id cannot be a retry, so skip the read of the saga.
             let is_first_call = context.key.is_none() && context.message_id.is_none();
             if is_first_call || matches!(self.progress(&id, input).await?, Progress::Absent) {
@@ -117,8 +118,8 @@ impl<'a> Caller<'a> {
             step_slots::give_up();
             let AnswerWithOffset { answer, offset } =
                 self.wait_for_answer(&id, input, until, offer).await?;
-            if let Some(job) = &job {
-                Box::pin(called_by_job::note_answer(job, journal, &id)).await?;
+            if let Some(work) = &work {
+                Box::pin(called_by_work::note_answer(work, journal, &id)).await?;
             }
 
             // These waits let the caller's next command or query see the effects of the saga.
@@ -136,11 +137,11 @@ impl<'a> Caller<'a> {
     /// commits only one of the two.
     fn claim_key(&self, key: Option<&IdempotencyKey>, call: &mut AdmittedCommand<'_>) {
         let has_peers = self.sagas.scheduler.node.peers.is_some();
-        if is_job(self.context) {
-            // The other application may withdraw its job (a send or a step) under the same key.
+        if is_remote_work(self.context) {
+            // The other application may withdraw its work item (a job or a step) under the same key.
             if !Failpoint::SagaWithoutJobKey.is_active() {
                 call.key = key.cloned();
-                call.hashes = JobMark::SagaBegun.hashes();
+                call.hashes = WorkMark::SagaBegun.hashes();
             }
         } else if key.is_some() && (has_peers || self.context.request.key_scope.is_some()) {
             // Another release may run the call with a `Tx`, or as another command of its route.
@@ -229,7 +230,7 @@ impl<'a> Caller<'a> {
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
             Err(fault)
                 if fault.code() == FaultCode::PayloadMismatch
-                    && !is_job(self.context)
+                    && !is_remote_work(self.context)
                     && let Some(key) = key =>
             {
                 Box::pin(self.check_begun(id, key)).await.map(|()| None)

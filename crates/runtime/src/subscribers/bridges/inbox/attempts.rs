@@ -40,7 +40,7 @@ use super::mapping::{HAS_PASSWORD, MappedMessage};
 use super::message_effect::MessageEffect;
 use super::message_key::{MessageKey, Seen};
 use super::partition_record::offset_moved;
-use crate::base::job_error::JobError;
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::race::race;
 use crate::base::stored_texts::{OTHER_CONTENT, split_code};
 use crate::base::supervisor::Work;
@@ -99,7 +99,7 @@ pub(super) struct PartitionFence<'a> {
     /// The offset in the journal of the record's last write; `None` if there is no record yet.
     pub(super) written_at: Option<Offset>,
     /// How often the partition was halted because its messages had changed, as when a topic is created again. The same
-    /// offset may then belong to a different message. The ids of sends include this count, so that the two messages do
+    /// offset may then belong to a different message. The ids of jobs include this count, so that the two messages do
     /// not get the same ids.
     pub(super) halts: u32,
 }
@@ -121,7 +121,7 @@ struct PendingMessage {
     /// `None` if the message has no id, or the inbox ignores ids.
     key: Option<MessageKey>,
     context: Context,
-    /// The text from which the ids of the command's sends derive; see `Intake::origin_of`.
+    /// The text from which the ids of the command's jobs derive; see `Intake::origin_of`.
     origin: String,
 }
 
@@ -222,7 +222,7 @@ impl Intake<'_> {
                     let attempts = retries.failed_attempts().max(1);
                     let recorded =
                         self.record_failed(message, &arrival.name, attempts, error, effect).await;
-                    recorded.map_err(JobError::transient)
+                    recorded.map_err(AttemptFailure::transient)
                 }
             };
             let error = match attempted {
@@ -294,10 +294,10 @@ impl Intake<'_> {
         PendingMessage { command, key, context, origin }
     }
 
-    /// Returns the *origin* of a message: the text from which the ids of its command's sends derive.
+    /// Returns the *origin* of a message: the text from which the ids of its command's jobs derive.
     ///
     /// It derives from the key or the offset of the message, so that a message which runs again after a restore gives
-    /// its sends the same ids. For a message that has neither, it is random.
+    /// its jobs the same ids. For a message that has neither, it is random.
     fn origin_of(&self, key: Option<&MessageKey>, arrival: &Arrival<'_>) -> String {
         let inbox = &self.target.inbox;
         let key = key.filter(|_| inbox.relies_on_ids);
@@ -339,7 +339,7 @@ impl Intake<'_> {
         message: &BrokerMessage,
         arrival: &Arrival<'_>,
         effect: MessageEffect<'_>,
-    ) -> Result<Offset, JobError> {
+    ) -> Result<Offset, AttemptFailure> {
         let node = &self.handlers.commands.node;
         let origin = effect.origin;
         let attempts = effect.context.failed_attempts.saturating_add(1);
@@ -363,7 +363,7 @@ impl Intake<'_> {
     ) -> Result<Option<AttemptPermit<'a>>, Interruption> {
         let Some(limit) = arrival.limit else { return Ok(None) };
         // Only a handler with a `Tx` needs a permit, since it runs within the attempt. Any other command is just
-        // recorded as a send, and runs later.
+        // recorded as a job, and runs later.
         if !matches!(self.handlers.catalog.handler(&command.name), Some(Handler::Durable)) {
             return Ok(None);
         }
@@ -396,7 +396,7 @@ impl Intake<'_> {
         let may_keep = error != NEARLY_DROPPED_PASSWORD || commands.people.cipher.is_some();
         let message = may_keep.then(|| message.clone());
         // Store the origin for an operator's retry, unless an earlier message had the same id. That message had the
-        // same origin, so the retry's sends would get ids that are already used.
+        // same origin, so the retry's jobs would get ids that are already used.
         let origin = (error != OTHER_CONTENT).then(|| origin.to_owned());
         let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
 

@@ -51,7 +51,7 @@ pub(crate) struct FailedMessage {
     pub(crate) partition: Option<PartitionNotice>,
     /// The id of the made-up person with whose key the body is encrypted; `None` if the body is plain.
     pub(crate) person: Option<String>,
-    /// The text from which the ids of the command's sends derive. A retry reuses it, and so gets the same ids. `None`
+    /// The text from which the ids of the command's jobs derive. A retry reuses it, and so gets the same ids. `None`
     /// if an earlier message with the same id has used that text, or if the event was stored without it.
     pub(crate) origin: Option<String>,
 }

@@ -2,7 +2,7 @@
 //! key or the next offset of its partition.
 //!
 //! A handler with a `Tx` runs at once, and the writes of the inbox join the handler's effect. Any other command, such
-//! as a saga, is recorded as a send, which the scheduler runs later. So is a row with options, such as a delay,
+//! as a saga, is recorded as a job, which the scheduler runs later. So is a row with options, such as a delay,
 //! whatever its handler is.
 
 use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
@@ -12,9 +12,9 @@ use catga_vocabulary::{Context, Due, EncodedCommand, Fault, Offset, SendPolicy, 
 use super::row_options::apply_row_options;
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{Handler, Handlers, JoinedError};
-use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
+use crate::command::commit::{JoinedWork, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
-use crate::command::jobs::SendOrigin;
+use crate::command::jobs::JobOrigin;
 use crate::command::jobs::ids::check_unused;
 use crate::command::jobs::names::{check_replaced, give_owners};
 use crate::command::jobs::owners::check_owners;
@@ -26,7 +26,7 @@ const NO_GRANTS: &str = " (a message has no grants and no credential: see `Inbox
 pub(super) struct MessageEffect<'a> {
     pub(super) handlers: &'a Handlers,
     pub(super) context: &'a Context,
-    /// The text from which the ids of the command's sends derive.
+    /// The text from which the ids of the command's jobs derive.
     pub(super) origin: &'a str,
     /// The idempotency key of the message, and the hashes that are recorded with it.
     pub(super) key: Option<(IdempotencyKey, PayloadHashes)>,
@@ -85,13 +85,13 @@ impl MessageEffect<'_> {
             })?);
             Ok(writes)
         };
-        let job = JoinedJob { origin, cause: None, writes: &writes_for_answer };
+        let work = JoinedWork { origin, cause: None, writes: &writes_for_answer };
         let handler = &handlers.joined[&*command.name];
-        handler.try_joined(&command.payload, context, &job, key).await
+        handler.try_joined(&command.payload, context, &work, key).await
     }
 
     /// Commits the writes without running a handler, and returns the offset of the effect. If there is a `command`, the
-    /// effect also records it as a send.
+    /// effect also records it as a job.
     pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
         let Self { handlers, context, origin, key, saga_key, row_options, policy, mut writes } =
             self;
@@ -99,12 +99,12 @@ impl MessageEffect<'_> {
         let (key, hashes) = key.unzip();
         let hashes = hashes.unwrap_or_default();
 
-        // Mark the call as a job: like a job, and unlike a caller's command, it is never retried under the same
+        // Mark the call as a work item: like an item, and unlike a caller's command, it is never retried under the same
         // `MessageId`. A duplicate effect is rejected by the idempotency key, or by the conditions of the writes.
-        let job = JoinedJob { origin, cause: None, writes: &|_| Ok(Writes::default()) };
+        let work = JoinedWork { origin, cause: None, writes: &|_| Ok(Writes::default()) };
         let mut call = commands.admission.admit("a message", &[], hashes, context).await?;
         call.key = key;
-        call.joined = Some(&job);
+        call.joined = Some(&work);
         if commands.balancer.is_balanced_follower() {
             commands.forwarder.find_orderer(&mut call).await?;
         }
@@ -134,15 +134,15 @@ impl MessageEffect<'_> {
                 replaced =
                     Some(Box::pin(check_replaced(&commands.node, context, &sends, None)).await?);
             }
-            // Fail if the id of the send is already in use. The inbox remembers message ids only for a limited time, so
+            // Fail if the id of the job is already in use. The inbox remembers message ids only for a limited time, so
             // an earlier message may have had the same id, and hence the same `origin`.
             check_unused(&*commands.node.journal, context, origin, &sends).await?;
 
-            let sender = SendOrigin {
+            let sender = JobOrigin {
                 context,
                 id: call.id,
                 origin: origin.to_owned(),
-                is_job: false,
+                is_joined: false,
                 cause: None,
                 replaced: replaced.as_ref(),
             };

@@ -1,6 +1,6 @@
 //! Runs the message of an inbox's dead letter again, when an operator retries it.
 //!
-//! The ids of a command's sends and sagas derive from a seed, its *origin*. A retry uses the origin that the message
+//! The ids of a command's jobs and sagas derive from a seed, its *origin*. A retry uses the origin that the message
 //! had at its first attempt. That matters if a restore loses the retry and the source delivers the message once more:
 //! both runs must give external systems the same idempotency keys.
 

@@ -1,4 +1,4 @@
-//! Reads the options of a row's `catga.send`: its tenant, and the delay, the name and the limit of its send.
+//! Reads the options of a row's `catga.send`: its tenant, and the delay, the name and the limit of its job.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use catga_vocabulary::{Due, Fault, StagedSend};
 use super::Inbox;
 
 impl Inbox {
-    /// The options of `message` as JSON; `None` unless it is a row with options for a send.
+    /// The options of `message` as JSON; `None` unless it is a row with options for a job.
     pub(super) fn row_options_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
         let json = self.trusted_options(message)?;
-        // A tenant alone does not make the row a send, which would lose the order of its key.
+        // A tenant alone does not make the row a job, which would lose the order of its key.
         let needs_no_send = RowOptions::parse(json).is_ok_and(|options| !options.needs_send());
         if needs_no_send { None } else { Some(json) }
     }
@@ -22,7 +22,7 @@ impl Inbox {
     }
 
     fn trusted_options<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
-        // At a broker, any producer could set this attribute, and so choose a tenant or replace a send by its name.
+        // At a broker, any producer could set this attribute, and so choose a tenant or replace a job by its name.
         if self.is_own_database { message.attribute(CommandRow::OPTIONS) } else { None }
     }
 }

@@ -112,7 +112,7 @@ pub(crate) async fn retry_failed_message(
     let mut writes = recorder.writes(&mut next);
     writes.records.extend(FailedMessage::erasure_after_retry(event));
 
-    // This text identifies the dead letter. It names the attempt for the supervisor, and can seed the ids of sends.
+    // This text identifies the dead letter. It names the attempt for the supervisor, and can seed the ids of jobs.
     let dead_letter_id = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
     // The error may quote the message, which has the data of people who were erased since it arrived.
     let watch = node.error_texts.watch_since(meta.position.offset);

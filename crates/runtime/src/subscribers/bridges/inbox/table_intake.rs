@@ -1,7 +1,7 @@
 //! Reads the table of commands in the program's own database for an inbox.
 //!
 //! A transaction of the program sends a command by adding a row to that table. Rows with the same key, or with the
-//! same name for their sends, are taken in order. All other rows run concurrently, so that they share the syncs of the
+//! same name for their jobs, are taken in order. All other rows run concurrently, so that they share the syncs of the
 //! journal.
 //!
 //! | a row is      | until                                          | and then is                                 |
@@ -46,14 +46,14 @@ const CLEANING_RETRY: Duration = Duration::from_secs(60);
 const FINISH_WAIT: Duration = Duration::from_secs(1);
 
 /// Creates and runs a [`TableIntake`]. The node's builder supplies this function and sets [`TableIntake::open_for`] in
-/// it, so that bridges need not know the records of sends and sagas.
+/// it, so that bridges need not know the records of jobs and sagas.
 pub(crate) type TakeTable = for<'a> fn(&'a Intake<'a>, &'a dyn CommandTable) -> BoxFuture<'a, ()>;
 
 /// The reader of a table of commands.
 pub(crate) struct TableIntake<'a> {
     pub(crate) intake: &'a Intake<'a>,
     pub(crate) table: &'a dyn CommandTable,
-    /// Finds the age of the oldest open saga, send or dead letter. The deletion of old rows spares the rows that such
+    /// Finds the age of the oldest open saga, job or dead letter. The deletion of old rows spares the rows that such
     /// work may need.
     pub(crate) open_for: fn(&NodeContext) -> BoxFuture<'_, Result<Duration, Fault>>,
 }

@@ -31,8 +31,8 @@ use catga_broker::{BrokerMessage, PublishError, Publisher};
 use catga_vocabulary::RecordedEvent;
 
 use super::target::{OutboxTarget, Unpublishable};
+use crate::base::attempt_failure::FailureKind;
 use crate::base::error_texts::ErrorWatch;
-use crate::base::job_error::JobErrorKind;
 use crate::base::race::{race, unless};
 use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
@@ -323,9 +323,9 @@ impl<'o> Publishing<'o> {
 
             let retried = retried.get_or_insert_with(|| self.outbox.monitor.begin_retries());
             let kind = if retried.is_skipped() {
-                JobErrorKind::Permanent
+                FailureKind::Permanent
             } else {
-                JobErrorKind::Postponed(Duration::ZERO)
+                FailureKind::Postponed(Duration::ZERO)
             };
             let now = host.now();
             let (Next::Postponed(wait) | Next::Retry(wait)) =

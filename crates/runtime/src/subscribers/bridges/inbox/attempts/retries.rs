@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga_vocabulary::{Fault, FaultCode, FaultKind};
 
 use super::{Arrival, PendingMessage};
-use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::attempt_failure::{AttemptFailure, FailureKind};
 use crate::base::race::race;
 use crate::base::supervisor::Attempt;
 use crate::base::work_error::WorkError;
@@ -41,7 +41,7 @@ impl MessageRetries {
         intake: &Intake<'_>,
         arrival: &Arrival<'_>,
         pending: &mut PendingMessage,
-        error: JobError,
+        error: AttemptFailure,
     ) -> Result<(), Interruption> {
         let retried = self.retried.get_or_insert_with(|| intake.target.monitor.begin_retries());
         if arrival.limit.is_some() {
@@ -57,7 +57,7 @@ impl MessageRetries {
         let host = intake.host();
         let now = host.now();
         let policy = Policy::new(WorkClass::Bridge, inbox.policy.retry, &commands.node.limits);
-        let kind = if retried.is_skipped() { JobErrorKind::Permanent } else { error.kind };
+        let kind = if retried.is_skipped() { FailureKind::Permanent } else { error.kind };
         let wait = match decide(&policy, &mut self.tally, kind, error.hints(), now, host.random()) {
             Next::Postponed(wait) => {
                 intake.back_off(arrival.work, &error).await?;
@@ -84,28 +84,26 @@ impl MessageRetries {
 }
 
 /// Classifies the error of a message's command.
-pub(super) fn classify(error: JoinedError) -> JobError {
+pub(super) fn classify(error: JoinedError) -> AttemptFailure {
     if let JoinedError::Fault(fault) = error {
-        return JobError::new(kind_of(&fault), fault.into());
+        return AttemptFailure::new(kind_of(&fault), fault.into());
     }
     // The text of a rejection may read like the fault of an outage, which would stop the inbox for ever.
     let mut error = WorkError::from(error);
     error.hints.code = None;
-    JobError::transient(error)
+    AttemptFailure::transient(error)
 }
 
-fn kind_of(fault: &Fault) -> JobErrorKind {
+fn kind_of(fault: &Fault) -> FailureKind {
     match (fault.code(), fault.kind()) {
         // A slow handler can cause a missed deadline.
-        (FaultCode::DeadlineBeforeStart, _) => JobErrorKind::Transient,
+        (FaultCode::DeadlineBeforeStart, _) => FailureKind::Transient,
         // Such a fault could hit any message.
         (code, _) if code == FaultCode::Expired || fault.is_retryable() => {
-            JobErrorKind::Postponed(Duration::ZERO)
+            FailureKind::Postponed(Duration::ZERO)
         }
-        (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => {
-            JobErrorKind::Permanent
-        }
-        _ if fault.is_permanent() => JobErrorKind::Permanent,
-        _ => JobErrorKind::Transient,
+        (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => FailureKind::Permanent,
+        _ if fault.is_permanent() => FailureKind::Permanent,
+        _ => FailureKind::Transient,
     }
 }

@@ -1,26 +1,26 @@
-//! Decides which events a saga gets if a job calls it. Here a job is the code of a subscriber, a send or a step.
+//! Decides which events a saga gets if a work item calls it. Here an item is the code of a subscriber, a job or a step.
 //!
-//! Suppose a subscriber of `Placed` calls two sagas in turn, and each waits for a payment. `Placed` is the job's
+//! Suppose a subscriber of `Placed` calls two sagas in turn, and each waits for a payment. `Placed` is the item's
 //! [`Cause`], the event that led to it, so both sagas get the events recorded since `Placed`. But the second saga must
 //! not get the payment that the first has received.
 
 use catga_journal::Journal;
 use catga_vocabulary::{Fault, MessageId, Outcome};
 
-use crate::command::jobs::{Cause, CurrentJob};
+use crate::command::jobs::{Cause, CurrentWork};
 use crate::sagas::SagaId;
 use crate::sagas::records::instance::Instance;
 
-/// The call `call_id` begins a saga of `command`. Returns the cause to record for that saga; `None` unless a `job`
+/// The call `call_id` begins a saga of `command`. Returns the cause to record for that saga; `None` unless a `work`
 /// makes the call.
 pub(super) async fn cause(
-    job: Option<&CurrentJob>,
+    work: Option<&CurrentWork>,
     journal: &dyn Journal,
     command: &str,
     call_id: MessageId,
 ) -> Result<Option<Cause>, Fault> {
-    let Some(job) = job else { return Ok(None) };
-    let mut cause = Box::pin(job.cause(journal, command, call_id)).await?;
+    let Some(work) = work else { return Ok(None) };
+    let mut cause = Box::pin(work.cause(journal, command, call_id)).await?;
 
     // If `command` already occurs in the chain of calls that led here, the work is repeating itself. Begin a new
     // *round*, whose sagas skip the events that the chain's earlier sagas have received.
@@ -31,16 +31,16 @@ pub(super) async fn cause(
     Ok(Some(cause))
 }
 
-/// Called once the saga `id` has answered. Makes the sagas that `job` calls later skip the events which this saga has
+/// Called once the saga `id` has answered. Makes the sagas that `work` calls later skip the events which this saga has
 /// received. Otherwise one payment would count for all of them.
 pub(super) async fn note_answer(
-    job: &CurrentJob,
+    work: &CurrentWork,
     journal: &dyn Journal,
     id: &SagaId,
 ) -> Result<(), Fault> {
     let saga = Instance::load(journal, id).await;
     let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
-    job.change_cause(|cause| match saga.filter(Instance::has_all_cursors) {
+    work.change_cause(|cause| match saga.filter(Instance::has_all_cursors) {
         Some(saga) => {
             saga.skip_remote(cause);
             let cursors = saga.history.began.cursors.into_iter();

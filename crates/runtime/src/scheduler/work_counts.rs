@@ -1,8 +1,8 @@
-//! Counts the open jobs on the leader, and reports those with a problem as findings.
+//! Counts the open work items on the leader, and reports those with a problem as findings.
 //!
-//! Each kind of job reads its own records in [`Job::count`](super::job::Job::count). This file decides when to count,
-//! and turns all jobs with the same [`Problem`] into one finding, such as "stuck sagas: 3, such as …". After each
-//! count, it also records in the journal whether jobs are held for an operator.
+//! Each kind of work reads its own records in [`ScheduledWork::count`](super::scheduled_work::ScheduledWork::count).
+//! This file decides when to count, and turns all items with the same [`Problem`] into one finding, such as "stuck
+//! sagas: 3, such as …". After each count, it also records in the journal whether items are held for an operator.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -29,57 +29,59 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause per counted record, so that counting takes a few percent of a core at most.
 const PAUSE_PER_RECORD: Duration = Duration::from_micros(50);
 
-/// The problem of a job that must not run until an operator resumes it: see [`restore`](super::restore).
+/// The problem of a work item that must not run until an operator resumes it: see [`restore`](super::restore).
 const HELD: Problem = Problem {
     code: FindingCode::RestoredJobsHeld,
-    jobs: "sends, schedules and sagas of a restored backup, or of an interrupted hand-over that must be \
+    items: "sends, schedules and sagas of a restored backup, or of an interrupted hand-over that must be \
            repeated, which are held until `resume`",
 };
 
-/// Something that can be wrong with a job.
+/// Something that can be wrong with a work item.
 #[derive(Clone, Copy)]
 pub(crate) struct Problem {
     pub(crate) code: FindingCode,
-    /// What the finding calls the jobs that have this problem.
-    pub(crate) jobs: &'static str,
+    /// What the finding calls the work items that have this problem.
+    pub(crate) items: &'static str,
 }
 
-/// One count of the jobs of all kinds.
-pub(crate) struct JobCounts {
-    /// True for the first count since the ownership of jobs has changed, and for the first count after a fault.
+/// One count of the work items of all kinds.
+pub(crate) struct WorkCounts {
+    /// True for the first count since the ownership of scheduled work has changed, and for the first count after a
+    /// fault.
     pub(crate) is_first: bool,
     /// The journal's incarnation: a number that changes with each restore of a backup.
     incarnation: u64,
-    /// True if an operator has resumed the jobs that come from a restored backup.
+    /// True if an operator has resumed the work items that come from a restored backup.
     is_resumed: bool,
     /// True if the whole journal is held, which has a finding of its own.
     is_journal_held: bool,
-    /// The number of jobs that were counted. It determines the pause before the next count.
+    /// The number of work items that were counted. It determines the pause before the next count.
     records: u32,
     problems: BTreeMap<FindingCode, Affected>,
-    /// The findings that are about a single job.
+    /// The findings that are about a single work item.
     findings: Vec<Finding>,
-    /// The jobs are counted again when one of these futures is ready, even if no record has changed.
+    /// The work items are counted again when one of these futures is ready, even if no record has changed.
     triggers: Vec<BoxFuture<'static, ()>>,
 }
 
-/// The jobs that have one problem.
+/// The work items that have one problem.
 struct Affected {
     problem: Problem,
     count: usize,
-    /// The first of these jobs, as an example.
+    /// The first of these work items, as an example.
     first: String,
-    /// When the problem began for the oldest of these jobs.
+    /// When the problem began for the oldest of these work items.
     since: Option<Timestamp>,
 }
 
-/// Counts the jobs, and counts them again after each change of their records. Runs until a read or a commit fails.
+/// Counts the work items, and counts them again after each change of their records. Runs until a read or a commit
+/// fails.
 pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Result<(), Fault> {
     let commands = &scheduler.commands;
     let host = &scheduler.node.host;
     let journal = scheduler.journal();
-    // Count the kinds in reverse order of their registration. The finding about held jobs gives the first job counted
-    // as its example, so the example comes from the kind that was registered last, if possible.
+    // Count the kinds in reverse order of their registration. The finding about held work items gives the first item
+    // counted as its example, so the example comes from the kind that was registered last, if possible.
     let runners = || runners.iter().rev();
 
     let mut watches = Vec::new();
@@ -92,13 +94,13 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
 
     let mut is_first = true;
     loop {
-        let mut counts = JobCounts::begin(scheduler, is_first).await?;
+        let mut counts = WorkCounts::begin(scheduler, is_first).await?;
         is_first = false;
         for runner in runners() {
-            runner.job.count(&mut counts).await?;
+            runner.scheduled.count(&mut counts).await?;
         }
         counts.publish(scheduler);
-        let is_held = scheduler.node.supervisor.is_held() || counts.has_held_jobs();
+        let is_held = scheduler.node.supervisor.is_held() || counts.has_held_work();
         HeldTime::record(commands, is_held).await?;
 
         // Wait for a change, and then for the rest of the pause.
@@ -115,16 +117,16 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
     }
 }
 
-/// Clears the findings, and the supervisor's counts of failures in a row. It is called when the ownership of jobs
-/// changes, since another node may run the jobs next.
+/// Clears the findings, and the supervisor's counts of failures in a row. It is called when the ownership of scheduled
+/// work changes, since another node may run the work items next.
 pub(super) fn clear(scheduler: &Scheduler) {
-    scheduler.holds_no_jobs.store(false, Ordering::Release);
+    scheduler.holds_no_work.store(false, Ordering::Release);
     scheduler.node.findings.replace(CHECK, Vec::new());
     scheduler.node.supervisor.streaks.clear();
 }
 
-impl JobCounts {
-    /// Begins a count with no jobs.
+impl WorkCounts {
+    /// Begins a count with no work items.
     async fn begin(scheduler: &Scheduler, is_first: bool) -> Result<Self, Fault> {
         let is_resumed = scheduler.is_resumed().await?;
         Ok(Self {
@@ -139,8 +141,8 @@ impl JobCounts {
         })
     }
 
-    /// Counts a job that was created in `incarnation`, and notes whether it is [held](super::restore).
-    pub(crate) fn add_job(&mut self, name: &str, incarnation: u64) {
+    /// Counts a work item that was created in `incarnation`, and notes whether it is [held](super::restore).
+    pub(crate) fn add_item(&mut self, name: &str, incarnation: u64) {
         self.records = self.records.saturating_add(1);
         let awaits_resume =
             !self.is_journal_held && !self.is_resumed && incarnation != self.incarnation;
@@ -149,15 +151,16 @@ impl JobCounts {
         }
     }
 
-    /// Notes that `job` has `problem`. The finding shows the `detail` of the first such job.
-    pub(crate) fn note(&mut self, problem: Problem, job: &str, detail: &str) {
-        self.note_since(problem, job, detail, 0);
+    /// Notes that `name` has `problem`. The finding shows the `detail` of the first such work item.
+    pub(crate) fn note(&mut self, problem: Problem, name: &str, detail: &str) {
+        self.note_since(problem, name, detail, 0);
     }
 
     /// As [`note`](Self::note), with the wall time at which the problem began, or zero if that is unknown.
-    pub(crate) fn note_since(&mut self, problem: Problem, job: &str, detail: &str, since_ms: u64) {
+    pub(crate) fn note_since(&mut self, problem: Problem, name: &str, detail: &str, since_ms: u64) {
         let affected = self.problems.entry(problem.code).or_insert_with(|| {
-            let first = if detail.is_empty() { job.to_owned() } else { format!("{job}: {detail}") };
+            let first =
+                if detail.is_empty() { name.to_owned() } else { format!("{name}: {detail}") };
             Affected { problem, count: 0, first, since: None }
         });
         affected.count += 1;
@@ -166,7 +169,7 @@ impl JobCounts {
         }
     }
 
-    /// Adds a finding about a single job, which lasts until the next count.
+    /// Adds a finding about a single work item, which lasts until the next count.
     pub(crate) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
@@ -176,7 +179,7 @@ impl JobCounts {
         self.triggers.push(trigger);
     }
 
-    fn has_held_jobs(&self) -> bool {
+    fn has_held_work(&self) -> bool {
         self.is_journal_held || self.problems.contains_key(&HELD.code)
     }
 
@@ -184,11 +187,11 @@ impl JobCounts {
     fn publish(&mut self, scheduler: &Scheduler) {
         let mut findings = Vec::new();
         for Affected { problem, count, first, since } in self.problems.values() {
-            findings.push(problem.code.counted(problem.jobs, count, first).dated(*since));
+            findings.push(problem.code.counted(problem.items, count, first).dated(*since));
         }
         findings.append(&mut self.findings);
         scheduler.node.findings.replace(CHECK, findings);
-        scheduler.holds_no_jobs.store(!self.has_held_jobs(), Ordering::Release);
+        scheduler.holds_no_work.store(!self.has_held_work(), Ordering::Release);
     }
 }
 

@@ -1,11 +1,12 @@
-//! Passes the [cause](super::cause) of a running job on to the commands and sagas that the job's code calls. The cause
-//! is the event or command that has led to the job. A saga gets the events since its cause.
+//! Passes the [cause](super::cause) of a running work item on to the commands and sagas that the item's code calls. The
+//! cause is the event or command that has led to the item. A saga gets the events since its cause.
 //!
-//! Here a job is a delivery to a subscriber, a send, or a step of a saga. For example, a subscriber of `Placed` calls a
-//! saga through a client. The call has no parameter for its cause, and yet the saga must get the events since `Placed`.
+//! Here an item is a delivery to a subscriber, a job, or a step of a saga. For example, a subscriber of `Placed` calls
+//! a saga through a client. The call has no parameter for its cause, and yet the saga must get the events since
+//! `Placed`.
 //!
-//! So a call looks for its job in two places. The first is the job that the current thread is polling. The second is
-//! the job in the call's `Context`, which comes from the code that has spawned the task, or from a caller on another
+//! So a call looks for its item in two places. The first is the item that the current thread is polling. The second is
+//! the item in the call's `Context`, which comes from the code that has spawned the task, or from a caller on another
 //! node.
 
 use std::sync::Arc;
@@ -17,28 +18,28 @@ use parking_lot::Mutex;
 use super::cause::{Cause, DeliveredEvent};
 use super::got_events::GotEvents;
 
-/// The job on whose behalf the current code runs. It is one attempt at a delivery, a send or a step. All `saga.run`
-/// closures of one saga run also share one such job.
-pub(crate) struct CurrentJob {
-    state: Arc<JobState>,
-    /// True if the job was found in the call's `Context` rather than on the current thread, as in a spawned task. Such
-    /// a call may outlive the job.
+/// The work item on whose behalf the current code runs. It is one attempt at a delivery, a job or a step. All
+/// `saga.run` closures of one saga run also share one such item.
+pub(crate) struct CurrentWork {
+    state: Arc<SharedState>,
+    /// True if the work item was found in the call's `Context` rather than on the current thread, as in a spawned task.
+    /// Such a call may outlive the item.
     is_from_context: bool,
 }
 
-/// What all calls of one job share. A [`JobHandle`] holds it as a `dyn Any`.
-struct JobState {
-    /// Identifies the job's journal, by its incarnation. A process may run nodes with different journals, and the
+/// What all calls of one work item share. A [`JobHandle`] holds it as a `dyn Any`.
+struct SharedState {
+    /// Identifies the work item's journal, by its incarnation. A process may run nodes with different journals, and the
     /// offsets in the cause mean nothing to another journal.
     incarnation: u64,
-    /// True for the handler of a send or a step.
+    /// True for the handler of a job or a step.
     is_handler: bool,
     origin: Mutex<Origin>,
-    /// The job's first call of each command. Only the calls with `is_from_context` are noted.
+    /// The work item's first call of each command. Only the calls with `is_from_context` are noted.
     first_calls: Mutex<Vec<FirstCall>>,
 }
 
-/// The cause of a job, or the facts from which the cause can be computed.
+/// The cause of a work item, or the facts from which the cause can be computed.
 #[derive(Clone)]
 enum Origin {
     /// A delivery whose cause is not computed yet. That may take a read of the journal, and few deliveries need it.
@@ -47,29 +48,29 @@ enum Origin {
     Caused(Cause),
 }
 
-/// The first call of one command by a job.
+/// The first call of one command by a work item.
 struct FirstCall {
     /// The hash of the name of the command.
     command_hash: u64,
     id: MessageId,
 }
 
-impl CurrentJob {
-    /// The job that delivers `event` to `subscriber`.
+impl CurrentWork {
+    /// The work item that delivers `event` to `subscriber`.
     pub(crate) fn of_delivery(subscriber: &'static str, event: &RecordedEvent) -> Self {
         let origin = Origin::Delivery { subscriber, event: event.into() };
         let is_handler = false;
         Self::new(event.meta.position.incarnation, is_handler, origin)
     }
 
-    /// The job of a send or a step whose handler has no `Tx`.
+    /// The work item of a job or a step whose handler has no `Tx`.
     pub(crate) fn of_handler(journal: &dyn Journal, cause: Cause) -> Self {
         let is_handler = true;
         Self::new(journal.incarnation(), is_handler, Origin::Caused(cause))
     }
 
-    /// A job with a known `cause`. It stands for a saga's `saga.run` closures, or for a calling job on another node or
-    /// in another application.
+    /// A work item with a known `cause`. It stands for a saga's `saga.run` closures, or for a calling item on another
+    /// node or in another application.
     pub(crate) fn of_cause(journal: &dyn Journal, cause: Cause) -> Self {
         let is_handler = false;
         Self::new(journal.incarnation(), is_handler, Origin::Caused(cause))
@@ -78,29 +79,29 @@ impl CurrentJob {
     fn new(incarnation: u64, is_handler: bool, origin: Origin) -> Self {
         let origin = Mutex::new(origin);
         let first_calls = Mutex::default();
-        let state = Arc::new(JobState { incarnation, is_handler, origin, first_calls });
+        let state = Arc::new(SharedState { incarnation, is_handler, origin, first_calls });
         Self { state, is_from_context: false }
     }
 
-    /// Finds the job that makes the call with `context`; `None` if no job of this `journal` makes the call.
+    /// Finds the work item that makes the call with `context`; `None` if no item of this `journal` makes the call.
     pub(crate) fn of_call(journal: &dyn Journal, context: &Context) -> Option<Self> {
         let running = JobHandle::running();
         let is_from_context = running.is_none();
-        let state = running.or(&context.job).downcast::<JobState>()?;
+        let state = running.or(&context.job).downcast::<SharedState>()?;
         (state.incarnation == journal.incarnation()).then_some(Self { state, is_from_context })
     }
 
-    /// The handle by which a thread or a `Context` carries this job.
+    /// The handle by which a thread or a `Context` carries this work item.
     pub(crate) fn handle(&self) -> JobHandle {
         JobHandle::new(self.state.clone())
     }
 
-    /// True for the handler of a send or a step.
+    /// True for the handler of a job or a step.
     pub(crate) fn is_handler(&self) -> bool {
         self.state.is_handler
     }
 
-    /// Returns the cause that this job passes on when it calls `command`. `id` is the message id of that call.
+    /// Returns the cause that this work item passes on when it calls `command`. `id` is the message id of that call.
     pub(crate) async fn cause(
         &self,
         journal: &dyn Journal,
@@ -113,8 +114,8 @@ impl CurrentJob {
             Origin::Caused(cause) => cause,
             Origin::Delivery { subscriber, event } => {
                 let cause = Cause::of_delivery(journal, subscriber, &event).await?;
-                // Store the cause, unless another call of this job has stored one meanwhile. That one may have been
-                // changed since, and must not be overwritten.
+                // Store the cause, unless another call of this work item has stored one meanwhile. That one may have
+                // been changed since, and must not be overwritten.
                 if let origin @ Origin::Delivery { .. } = &mut *self.state.origin.lock() {
                     *origin = Origin::Caused(cause.clone());
                 }
@@ -123,15 +124,15 @@ impl CurrentJob {
         };
 
         // If a spawned task repeats a command, begin a new *round*, whose sagas skip the events that earlier sagas have
-        // received. Such a task may outlive its job by months and call the same command in a loop. Without rounds, each
-        // new saga would get the same events again.
+        // received. Such a task may outlive its work item by months and call the same command in a loop. Without
+        // rounds, each new saga would get the same events again.
         if self.is_from_context && self.first_call(command, id) != id {
             cause.begin_again(None);
         }
         Ok(cause)
     }
 
-    /// Changes the cause that the later calls of this job get.
+    /// Changes the cause that the later calls of this work item get.
     ///
     /// For a delivery, this has no effect until [`cause`](Self::cause) has computed the cause.
     pub(crate) fn change_cause(&self, change: impl FnOnce(&mut Cause)) {
@@ -140,7 +141,7 @@ impl CurrentJob {
         }
     }
 
-    /// Lists the events that this job's sagas have received.
+    /// Lists the events that this work item's sagas have received.
     ///
     /// When another application has called this one, the list goes back to that caller with the answer.
     pub(crate) async fn got(&self, journal: &dyn Journal) -> Result<GotEvents, Fault> {
@@ -165,16 +166,16 @@ impl CurrentJob {
     }
 }
 
-/// Returns the [cause](CurrentJob::cause) for the call `id` of `command`; `None` if no `job` makes the call.
+/// Returns the [cause](CurrentWork::cause) for the call `id` of `command`; `None` if no `work` makes the call.
 ///
-/// The future and the result are boxed, so that the many calls without a job do not pay for their size.
+/// The future and the result are boxed, so that the many calls without a work item do not pay for their size.
 pub(crate) async fn cause_of_call(
-    job: Option<CurrentJob>,
+    work: Option<CurrentWork>,
     journal: &dyn Journal,
     command: &str,
     id: MessageId,
 ) -> Result<Option<Box<Cause>>, Fault> {
-    let Some(job) = job else { return Ok(None) };
-    let cause = Box::pin(job.cause(journal, command, id)).await?;
+    let Some(work) = work else { return Ok(None) };
+    let cause = Box::pin(work.cause(journal, command, id)).await?;
     Ok(Some(Box::new(cause)))
 }

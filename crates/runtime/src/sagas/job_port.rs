@@ -1,7 +1,7 @@
-//! The trait through which sagas use sends and schedules.
+//! The trait through which sagas use jobs and schedules.
 //!
-//! A send can begin a saga, so the module `sends` imports `sagas`. But sagas also need sends, as when a compensation is
-//! repeated a day later. To avoid a cycle of imports, `sagas` defines [`SendPort`], and `sends` implements it.
+//! A job can begin a saga, so the module `sends` imports `sagas`. But sagas also need jobs, as when a compensation is
+//! repeated a day later. To avoid a cycle of imports, `sagas` defines [`JobPort`], and `sends` implements it.
 
 use catga_host::BoxFuture;
 use catga_vocabulary::Fault;
@@ -10,10 +10,10 @@ use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::scheduler::time::Time;
 
-/// The sends and schedules of a node, as its sagas see them.
-pub(crate) trait SendPort: Send + Sync {
-    /// Adds a new send of `command` to `writes`, which repeats a compensation of the job `saga`. The name of the send is
-    /// derived from `origin`, which identifies the step that makes the send.
+/// The jobs and schedules of a node, as its sagas see them.
+pub(crate) trait JobPort: Send + Sync {
+    /// Adds a new job of `command` to `writes`, which repeats a compensation of the work item `saga`. The name of the
+    /// job is derived from `origin`, which identifies the step that makes the job.
     fn send(
         &self,
         saga: &str,
@@ -24,7 +24,7 @@ pub(crate) trait SendPort: Send + Sync {
         writes: &mut Writes,
     );
 
-    /// True if a pending send will begin the saga of `command` with `key`. A send for a later time does not count.
+    /// True if a pending job will begin the saga of `command` with `key`. A job for a later time does not count.
     fn will_begin<'a>(
         &'a self,
         command: &'a str,

@@ -9,7 +9,7 @@ use catga_vocabulary::TraceContext;
 ///
 /// Returns `None` if the span is not to be exported. The tracer exports all spans of sampled traces, and a limited
 /// number of other spans if the attempt was slow or has failed.
-pub(crate) fn job_span(
+pub(crate) fn work_span(
     tracer: &NodeTracer,
     name: &str,
     parent: Option<TraceContext>,

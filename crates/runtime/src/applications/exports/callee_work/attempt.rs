@@ -1,10 +1,10 @@
-//! Runs the handler once for another application's job (a send or a saga step). Records the answer if it is *final*: a
-//! reply, or a rejection that is not transient.
+//! Runs the handler once for another application's work item (a job or a saga step). Records the answer if it is
+//! *final*: a reply, or a rejection that is not transient.
 //!
 //! A handler with a `Tx` records its answer in its own effect, and a saga in its own stream. This module records the
 //! other final answers, such as the reply of a handler without a `Tx` or a rejection by an edge layer (middleware
-//! around the whole call). It also records permanent faults. The caller retries the job until it gets an answer that is
-//! recorded.
+//! around the whole call). It also records permanent faults. The caller retries the item until it gets an answer that
+//! is recorded.
 
 use std::pin::pin;
 
@@ -14,18 +14,18 @@ use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::{EncodedRejection, Fault, FaultCode, Outcome};
 
-use super::CalleeJob;
+use super::CalleeWork;
 use super::recorded::answer_not_visible;
-use crate::applications::exports::running_jobs::RunningJobs;
+use crate::applications::exports::running_handlers::RunningHandlers;
 use crate::base::race::unless;
 use crate::base::retry_hints::text::TIMED_OUT;
 use crate::base::supervisor::Interrupted;
 use crate::calls::answer::{CallAnswer, Said};
-use crate::command::admission::job_keys::JobMark;
+use crate::command::admission::work_keys::WorkMark;
 use crate::command::catalog::Handler;
 use crate::node::NodeInner;
 
-/// The kind of handler that this release has for the command of a job.
+/// The kind of handler that this release has for the command of a work item.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum HandlerKind {
     /// The handler takes neither a `Tx` nor a `Saga`.
@@ -45,7 +45,7 @@ pub(super) struct EndedAttempt {
 
 impl HandlerKind {
     pub(super) fn of(node: &NodeInner, command: &str) -> Self {
-        match node.jobs.scheduler.catalog.get(command).ok().map(|entry| &entry.handler) {
+        match node.scheduling.scheduler.catalog.get(command).ok().map(|entry| &entry.handler) {
             Some(Handler::Plain(_)) => Self::Plain,
             Some(Handler::Durable) => Self::Durable,
             _ => Self::Other,
@@ -59,11 +59,11 @@ impl HandlerKind {
     }
 }
 
-impl CalleeJob<'_> {
+impl CalleeWork<'_> {
     /// Runs the handler, and records its answer if that is final.
     pub(super) async fn attempt(
         self,
-        running: &RunningJobs,
+        running: &RunningHandlers,
         payload: &[u8],
         handler: HandlerKind,
     ) -> EndedAttempt {
@@ -128,7 +128,7 @@ impl CalleeJob<'_> {
         unless(saga_record.changed(), run).await.unwrap_or_else(not_returned)
     }
 
-    /// Records `answer` if it is final or a permanent fault. If the job's idempotency key already has an answer,
+    /// Records `answer` if it is final or a permanent fault. If the work item's idempotency key already has an answer,
     /// returns that answer instead.
     async fn record_if_final(mut self, mut answer: CallAnswer) -> Result<CallAnswer, Fault> {
         // If the answer is already recorded, wait until this node has applied that effect: it may lag behind the
@@ -147,19 +147,19 @@ impl CalleeJob<'_> {
         fail_if_too_large(&mut answer.said, self.node.context.limits.answer_bytes);
         match answer.said {
             Said::Reply(reply) => {
-                self.record(JobMark::Answered, RecordedAnswer::Reply(reply)).await
+                self.record(WorkMark::Answered, RecordedAnswer::Reply(reply)).await
             }
             Said::Rejection(error) if self.is_final(&error) => {
                 let rejection = RecordedAnswer::Rejection(error.payload);
                 let code = error.code.as_deref();
-                self.claim_key(JobMark::Answered, rejection, code).await?;
+                self.claim_key(WorkMark::Answered, rejection, code).await?;
                 self.recorded_answer().await?.ok_or_else(answer_not_visible)
             }
             Said::Fault(fault) if fault.is_permanent() => {
                 // The text of the fault may quote personal data, so only its code is recorded.
                 let code = Bytes::from_static(fault.code().as_str().as_bytes());
                 let mut recorded =
-                    self.record(JobMark::Failed, RecordedAnswer::Rejection(code)).await?;
+                    self.record(WorkMark::Failed, RecordedAnswer::Rejection(code)).await?;
                 // Still send the full fault, with its text, in this response, unless another request has recorded a
                 // different result first.
                 if recorded.fault().is_some_and(|stored| stored.code() == fault.code()) {
@@ -167,14 +167,15 @@ impl CalleeJob<'_> {
                 }
                 Ok(recorded)
             }
-            // Do not pass `expired` on: the caller would conclude that the job itself has expired. Make it ask again.
+            // Do not pass `expired` on: the caller would conclude that the work item itself has expired. Make it ask
+            // again.
             Said::Fault(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
             // Another attempt may succeed, so nothing is recorded.
             _ => Ok(CallAnswer { is_external: self.is_external, ..answer }),
         }
     }
 
-    /// True if `rejection` ends the job, because it can be decoded and is not transient.
+    /// True if `rejection` ends the work item, because it can be decoded and is not transient.
     fn is_final(&self, rejection: &EncodedRejection) -> bool {
         let is_json = false;
         (self.message.rejected)(rejection, is_json).is_some_and(|rejected| !rejected.is_transient)

@@ -1,38 +1,38 @@
-//! Reads the state of another application's job (a send or a saga step) from the journal, and writes effects under the
-//! job's idempotency keys.
+//! Reads the state of another application's work item (a job or a saga step) from the journal, and writes effects under
+//! the item's idempotency keys.
 //!
-//! The engine commits only the first effect with a given key, and that effect is the job's state. That effect either
-//! comes from a handler with a `Tx`, or has a [`JobMark`] that says what it means. Two requests may write under one key
-//! at once. So a request never assumes that its own write has won, and always reads the answer back.
+//! The engine commits only the first effect with a given key, and that effect is the item's state. That effect either
+//! comes from a handler with a `Tx`, or has a [`WorkMark`] that says what it means. Two requests may write under one
+//! key at once. So a request never assumes that its own write has won, and always reads the answer back.
 
 use std::time::Duration;
 
 use catga_engine::{Lookup, RecordedAnswer};
 use catga_vocabulary::{Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome};
 
-use super::{CalleeJob, KEY_RETENTION};
+use super::{CalleeWork, KEY_RETENTION};
 use crate::applications::exports::exported::for_caller;
 use crate::calls::answer::{CallAnswer, Said};
-use crate::command::admission::job_keys::{JobMark, OWNER, job_key};
+use crate::command::admission::work_keys::{OWNER, WorkMark, work_key};
 use crate::command::jobs::GotEvents;
 use crate::sagas::JoinedSaga;
 
-/// What the journal has under one key of a job.
+/// What the journal has under one key of a work item.
 enum Recorded {
-    /// The job has ended with this answer, in the effect at this offset.
+    /// The work item has ended with this answer, in the effect at this offset.
     Answer(Said, Offset),
-    /// A handler without a `Tx` may have run. Its answer is recorded under the job's *second key*, `KEY/answer`.
+    /// A handler without a `Tx` may have run. Its answer is recorded under the work item's *second key*, `KEY/answer`.
     HandlerBegun,
-    /// The saga of the job has begun, in the effect at this offset. Its answer is in the stream of that saga.
+    /// The saga of the work item has begun, in the effect at this offset. Its answer is in the stream of that saga.
     SagaBegun(Offset),
 }
 
-impl CalleeJob<'_> {
+impl CalleeWork<'_> {
     /// Records `answer` with `mark`, unless the key already has an effect. Returns whichever answer is recorded under
     /// the key afterwards; another request may have written it.
     pub(super) async fn record(
         mut self,
-        mark: JobMark,
+        mark: WorkMark,
         answer: RecordedAnswer,
     ) -> Result<CallAnswer, Fault> {
         self.claim_key(mark, answer, None).await?;
@@ -46,9 +46,9 @@ impl CalleeJob<'_> {
         // The note shows afterwards whether the effect under the key is that of this request.
         let note = format!("{} {}", node.host.wall_ms(), node.name);
         let answer = RecordedAnswer::Reply(note.clone().into());
-        self.claim_key(JobMark::HandlerBegun, answer, None).await?;
+        self.claim_key(WorkMark::HandlerBegun, answer, None).await?;
 
-        let key = job_key(name, self.key());
+        let key = work_key(name, self.key());
         let Some((offset, _)) = node.journal.recorded(MessageId::default(), Some(&key)).await?
         else {
             return Ok(false);
@@ -56,10 +56,10 @@ impl CalleeJob<'_> {
         Ok(node.outcome(offset).await?.payload == note)
     }
 
-    /// The answer of the job, as far as this node has applied the journal; `None` if the job has no answer yet.
+    /// The answer of the work item, as far as this node has applied the journal; `None` if the item has no answer yet.
     ///
-    /// If the job has begun a saga, this gets the saga's answer from [`join_saga`](Self::join_saga). If a handler
-    /// without a `Tx` has begun, this sets `is_external`, and switches the job to its second key.
+    /// If the item has begun a saga, this gets the saga's answer from [`join_saga`](Self::join_saga). If a handler
+    /// without a `Tx` has begun, this sets `is_external`, and switches the item to its second key.
     pub(super) async fn recorded_answer(&mut self) -> Result<Option<CallAnswer>, Fault> {
         // The loop repeats only to read the second key.
         loop {
@@ -83,32 +83,33 @@ impl CalleeJob<'_> {
     /// Reads the effect under the current key; `None` if this node has applied no such effect.
     async fn read_key(&self) -> Result<Option<Recorded>, Fault> {
         let node = &self.node.context;
-        let key = job_key(self.message.message.name, self.key());
+        let key = work_key(self.message.message.name, self.key());
         let Some((offset, _)) = node.journal.recorded(MessageId::default(), Some(&key)).await?
         else {
             return Ok(None);
         };
 
-        // An effect stores its `JobMark` as a reserved payload hash. `lookup_key` returns `Known` only if the hash
+        // An effect stores its `WorkMark` as a reserved payload hash. `lookup_key` returns `Known` only if the hash
         // matches, and so tells whether the effect has that mark.
-        let has_mark = |mark: JobMark| -> Result<bool, Fault> {
+        let has_mark = |mark: WorkMark| -> Result<bool, Fault> {
             let lookup = node.journal.lookup_key(&key, mark.hashes().exact)?;
             Ok(matches!(lookup, Lookup::Known { .. }))
         };
-        if has_mark(JobMark::SagaBegun)? {
+        if has_mark(WorkMark::SagaBegun)? {
             return Ok(Some(Recorded::SagaBegun(offset)));
         }
-        if has_mark(JobMark::HandlerBegun)? {
+        if has_mark(WorkMark::HandlerBegun)? {
             return Ok(Some(Recorded::HandlerBegun));
         }
 
-        let said = if has_mark(JobMark::Withdrawn)? {
+        let said = if has_mark(WorkMark::Withdrawn)? {
             Said::Withdrawn
-        } else if has_mark(JobMark::Failed)? {
+        } else if has_mark(WorkMark::Failed)? {
             Said::Fault(recorded_fault(&node.outcome(offset).await?.payload))
         } else {
             match (self.message.recorded)(&node.outcome(offset).await?, offset) {
-                // This release cannot decode the answer. That is a failure of this request, and does not end the job.
+                // This release cannot decode the answer. That is a failure of this request, and does not end the work
+                // item.
                 Said::Fault(unreadable) => return Err(for_caller(unreadable)),
                 said => said,
             }
@@ -116,8 +117,8 @@ impl CalleeJob<'_> {
         Ok(Some(Recorded::Answer(said, offset)))
     }
 
-    /// Returns the answer of the job's saga; `None` if this node knows no such saga. If the request is a *withdrawal*
-    /// (the caller gives the job up), this first cancels the saga.
+    /// Returns the answer of the work item's saga; `None` if this node knows no such saga. If the request is a
+    /// *withdrawal* (the caller gives the item up), this first cancels the saga.
     ///
     /// The answer is the fault `saga-running` if the saga has not ended by the time that this request stops waiting.
     pub(super) async fn join_saga(&self) -> Result<Option<CallAnswer>, Fault> {
@@ -138,8 +139,8 @@ impl CalleeJob<'_> {
             Said::Fault(fault) if fault.code() == FaultCode::SagaRunning => {
                 Said::Fault(for_caller(fault))
             }
-            // A send is done once its saga has begun. Do not pass on why a quick saga has failed, or the caller would
-            // take that for the failure of its send.
+            // A job is done once its saga has begun. Do not pass on why a quick saga has failed, or the caller would
+            // take that for the failure of its job.
             Said::Rejection(_) | Said::Fault(_) if !self.headers.waits_for_saga => {
                 Said::Fault(Fault::new(FaultCode::SagaFailed, "the saga has begun, and has failed"))
             }
@@ -180,7 +181,7 @@ impl CalleeJob<'_> {
     /// Returns once this node has applied an effect with that key. That effect may come from another request.
     pub(super) async fn claim_key(
         &self,
-        mark: JobMark,
+        mark: WorkMark,
         answer: RecordedAnswer,
         code: Option<&str>,
     ) -> Result<(), Fault> {
@@ -191,7 +192,7 @@ impl CalleeJob<'_> {
         context.key_owner = Some(OWNER.into());
         context.key_retention = Some(KEY_RETENTION);
         // The other marks say that no handler has run, or follow this one.
-        if mark == JobMark::HandlerBegun {
+        if mark == WorkMark::HandlerBegun {
             context.receipt.clone_from(&self.context.receipt);
         }
 
@@ -201,20 +202,21 @@ impl CalleeJob<'_> {
             Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
                 commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
             }
-            // Do not pass `expired` on: the caller would conclude that the job itself has expired. Make it ask again.
+            // Do not pass `expired` on: the caller would conclude that the work item itself has expired. Make it ask
+            // again.
             Err(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
             appended => appended,
         }
     }
 }
 
-/// The fault of a job that has failed permanently. The journal has only the `code` of the original fault.
+/// The fault of a work item that has failed permanently. The journal has only the `code` of the original fault.
 fn recorded_fault(code: &[u8]) -> Fault {
     let code = FaultCode::parse(&String::from_utf8_lossy(code));
     Fault::new(code.unwrap_or(FaultCode::InvalidMessage), "an earlier attempt has failed for good")
 }
 
-/// The fault that makes the caller ask again, because the job may have an answer that this node cannot read yet.
+/// The fault that makes the caller ask again, because the work item may have an answer that this node cannot read yet.
 pub(super) fn answer_not_visible() -> Fault {
     Fault::new(FaultCode::InDoubt, "this node cannot read the answer of the job yet")
         .with_outcome(Outcome::Unknown)

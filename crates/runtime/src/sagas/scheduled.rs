@@ -20,10 +20,10 @@ use super::{EventWaits, PREFIX, SagaRecord, SagaRuntime, SagaState, worker};
 use crate::FindingCode;
 use crate::base::supervisor::WorkKind;
 use crate::command::balance::Workload;
-use crate::scheduler::job::{Background, CommandOfJob, Job, Queue};
-use crate::scheduler::job_counts::{JobCounts, Problem};
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::runner::Runner;
+use crate::scheduler::scheduled_work::{Background, CommandOfItem, Queue, ScheduledWork};
+use crate::scheduler::work_counts::{Problem, WorkCounts};
 use crate::scheduler::workers::Mailbox;
 
 /// The scheduler's queue for sagas. Its entries, `catga.agenda/saga/…`, are *pointers*: records that say when a saga is
@@ -40,25 +40,25 @@ pub(crate) const QUEUE: Queue = Queue {
 };
 
 // The problems that are reported as findings when the open sagas are counted, most serious first.
-const STUCK: Problem = Problem { code: FindingCode::SagasStuck, jobs: "stuck sagas" };
-const PAUSED: Problem = Problem { code: FindingCode::SagasPaused, jobs: "paused sagas" };
+const STUCK: Problem = Problem { code: FindingCode::SagasStuck, items: "stuck sagas" };
+const PAUSED: Problem = Problem { code: FindingCode::SagasPaused, items: "paused sagas" };
 const FAILING: Problem =
-    Problem { code: FindingCode::StepsFailing, jobs: "sagas with a step that keeps failing" };
+    Problem { code: FindingCode::StepsFailing, items: "sagas with a step that keeps failing" };
 const LARGE: Problem = Problem {
     code: FindingCode::SagasLarge,
-    jobs: "sagas past half of the limits of a run (use `saga.again`)",
+    items: "sagas past half of the limits of a run (use `saga.again`)",
 };
 
 /// The state that is valid only while this node is the one that runs the sagas. It is created anew each time the node
 /// takes over that role.
-pub(crate) struct SagaJob {
+pub(crate) struct ScheduledSagas {
     sagas: Arc<SagaRuntime>,
     event_waits: EventWaits,
     resting: RestingSagas,
     step_slots: StepSlots,
 }
 
-impl SagaJob {
+impl ScheduledSagas {
     pub(crate) fn new(sagas: &Arc<SagaRuntime>) -> Self {
         Self {
             sagas: Arc::clone(sagas),
@@ -69,7 +69,7 @@ impl SagaJob {
     }
 
     /// Adds the open sagas and their problems to `counts`, and sets the gauge of open sagas.
-    async fn count_open(&self, counts: &mut JobCounts) -> Result<(), Fault> {
+    async fn count_open(&self, counts: &mut WorkCounts) -> Result<(), Fault> {
         let scheduler = &*self.sagas.scheduler;
         // Before its first count, a new leader retries the sagas that are blocked because the code could not continue
         // them. The leader's release may have fixed the code, and they should then not be reported as blocked.
@@ -83,7 +83,7 @@ impl SagaJob {
         let mut by_command_and_state = BTreeMap::<(String, &'static str), i64>::new();
         let mut scan = RecordScan::new(scheduler.journal(), PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
-            counts.add_job(&name, record.incarnation);
+            counts.add_item(&name, record.incarnation);
             note_problem(counts, &name, &record);
             let group = (command_in(&name).to_owned(), record.state().as_str());
             *by_command_and_state.entry(group).or_default() += 1;
@@ -100,7 +100,7 @@ impl SagaJob {
     }
 }
 
-impl Job for SagaJob {
+impl ScheduledWork for ScheduledSagas {
     fn queue() -> &'static Queue {
         &QUEUE
     }
@@ -124,12 +124,12 @@ impl Job for SagaJob {
             tasks.push(scheduler.supervise(WorkKind::Task, "blocked sagas", retry));
         }
 
-        // While the node drains for a shutdown, sagas keep running as long as a delivery, a send or a step awaits the
+        // While the node drains for a shutdown, sagas keep running as long as a delivery, a job or a step awaits the
         // answer of one. So the task that wakes sagas for events must run then too.
         Background { tasks, in_drain: Some(Box::new(move || Box::pin(follow_events()))) }
     }
 
-    fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {
+    fn command_of<'a>(&'a self, name: &'a str) -> CommandOfItem<'a> {
         Either::Left(ready(command_in(name).to_owned()))
     }
 
@@ -139,10 +139,10 @@ impl Job for SagaJob {
         mailbox: &'a Mailbox,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         let worker = worker::run(&self.sagas, &self.event_waits, &self.resting, runner, mailbox);
-        Box::pin(self.step_slots.scope(command_in(&mailbox.job), &mailbox.work, worker))
+        Box::pin(self.step_slots.scope(command_in(&mailbox.name), &mailbox.work, worker))
     }
 
-    fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>> {
+    fn count<'a>(&'a self, counts: &'a mut WorkCounts) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(self.count_open(counts))
     }
 
@@ -162,7 +162,7 @@ pub(super) fn command_in(name: &str) -> &str {
 }
 
 /// Notes the most serious problem of the saga `name`, if it has any.
-fn note_problem(counts: &mut JobCounts, name: &str, record: &SagaRecord) {
+fn note_problem(counts: &mut WorkCounts, name: &str, record: &SagaRecord) {
     if let Some(block) = &record.block
         && !Failpoint::PausedSagaUnreported.is_active()
     {

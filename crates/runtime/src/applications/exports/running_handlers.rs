@@ -1,8 +1,9 @@
-//! Limits and supervises the handlers that run on this node for the jobs (sends and saga steps) of other applications.
+//! Limits and supervises the handlers that run on this node for the work items (jobs and saga steps) of other
+//! applications.
 //!
 //! A caller waits only some seconds for an attempt, and a handler may run for much longer. So the caller cannot limit
 //! the number of running handlers, and may miss their failures. This module does the limiting, and keeps each missed
-//! failure for the next request of its job.
+//! failure for the next request of its item.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,27 +15,27 @@ use crate::base::supervisor::{Interrupted, Work, WorkKind};
 use crate::calls::answer::CallAnswer;
 use crate::scheduler::NO_TIME_LIMIT;
 
-/// At most this many handlers without a `Tx` run for jobs at once. It is half of `IN_FLIGHT_MAX`, the node's limit on
-/// concurrent requests.
+/// At most this many handlers without a `Tx` run for work items at once. It is half of `IN_FLIGHT_MAX`, the node's
+/// limit on concurrent requests.
 const RUNNING_MAX: usize = 2048;
 
 /// At most this many `LateFailure`s are kept. Beyond that, the oldest is dropped.
 const FAILURES_MAX: usize = 4096;
 
-/// The jobs that run on this node, for all of its exports.
+/// The work items that run on this node, for all of its exports.
 #[derive(Default)]
-pub(super) struct RunningJobs(Mutex<State>);
+pub(super) struct RunningHandlers(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The keys of the running jobs whose handlers take no `Tx`.
+    /// The keys of the running work items whose handlers take no `Tx`.
     running: BTreeSet<String>,
-    /// For each command, how many of the `running` jobs are sends.
+    /// For each command, how many of the `running` work items are jobs.
     sends: BTreeMap<&'static str, usize>,
     /// Oldest first.
     failures: VecDeque<LateFailure>,
-    /// The jobs that crashed the process repeatedly before this start, by key. The supervisor refuses such a job only
-    /// once, so this map remembers to refuse its later requests too.
+    /// The work items that crashed the process repeatedly before this start, by key. The supervisor refuses such an
+    /// item only once, so this map remembers to refuse its later requests too.
     crashed: BTreeMap<String, Interrupted>,
     /// For each command, the handle by which the supervisor watches its handler.
     works: BTreeMap<&'static str, Work>,
@@ -42,40 +43,40 @@ struct State {
 
 /// The failure of an attempt that ended after the caller had stopped waiting.
 struct LateFailure {
-    /// The key of the job.
+    /// The key of the work item.
     key: String,
     answer: CallAnswer,
 }
 
-/// A guard that marks a job as running until the guard is dropped.
-pub(super) struct RunningJob<'a> {
-    jobs: &'a RunningJobs,
+/// A guard that marks a work item as running until the guard is dropped.
+pub(super) struct RunningHandler<'a> {
+    handlers: &'a RunningHandlers,
     key: String,
-    /// If the job is a send, its command. It is set once `admit` has counted the job in [`State::sends`].
+    /// If the work item is a job, its command. It is set once `admit` has counted the item in [`State::sends`].
     send: Option<&'static str>,
 }
 
-impl RunningJobs {
-    /// Marks the job with `key` as running. Returns `None` if the job already runs on this node.
-    pub(super) fn enter(&self, key: &str) -> Option<RunningJob<'_>> {
+impl RunningHandlers {
+    /// Marks the work item with `key` as running. Returns `None` if the item already runs on this node.
+    pub(super) fn enter(&self, key: &str) -> Option<RunningHandler<'_>> {
         let is_new = self.0.lock().running.insert(key.to_owned());
-        is_new.then(|| RunningJob { jobs: self, key: key.to_owned(), send: None })
+        is_new.then(|| RunningHandler { handlers: self, key: key.to_owned(), send: None })
     }
 
-    /// True if the job with `key` is marked as running.
+    /// True if the work item with `key` is marked as running.
     pub(super) fn contains(&self, key: &str) -> bool {
         self.0.lock().running.contains(key)
     }
 
-    /// Removes and returns the late failure that was [kept](RunningJob::keep_failure) for the job with `key`.
+    /// Removes and returns the late failure that was [kept](RunningHandler::keep_failure) for the work item with `key`.
     pub(super) fn take_failure(&self, key: &str) -> Option<CallAnswer> {
         let failures = &mut self.0.lock().failures;
         let index = failures.iter().position(|failure| failure.key == key)?;
         failures.remove(index).map(|failure| failure.answer)
     }
 
-    /// Runs the `handler` of the job with `key` under the supervisor. Fails without running the handler if this job has
-    /// crashed the process several times.
+    /// Runs the `handler` of the work item with `key` under the supervisor. Fails without running the handler if this
+    /// item has crashed the process several times.
     pub(super) async fn supervise(
         &self,
         node: &NodeContext,
@@ -117,17 +118,17 @@ impl RunningJobs {
     }
 }
 
-impl RunningJob<'_> {
-    /// Fails with `overloaded` unless one more handler may begin. If the job is a send, `send` is its command, and the
-    /// job then counts towards `limits.sends_running`.
+impl RunningHandler<'_> {
+    /// Fails with `overloaded` unless one more handler may begin. If the work item is a job, `send` is its command, and
+    /// the item then counts towards `limits.sends_running`.
     pub(super) fn admit(
         &mut self,
         node: &NodeContext,
         send: Option<&'static str>,
     ) -> Result<(), Fault> {
         let overloaded = |message| Err(Fault::new(FaultCode::Overloaded, message));
-        let mut state = self.jobs.0.lock();
-        // `>` rather than `>=`, since `running` already includes this job.
+        let mut state = self.handlers.0.lock();
+        // `>` rather than `>=`, since `running` already includes this work item.
         if state.running.len() > RUNNING_MAX {
             return overloaded(format!("the callee runs {RUNNING_MAX} jobs without a `Tx`"));
         }
@@ -145,10 +146,10 @@ impl RunningJob<'_> {
         Ok(())
     }
 
-    /// Keeps a late `failure` as the answer to the next request of this job. Otherwise the caller would never see a
-    /// slow handler fail, would never use up its attempts, and would retry for ever.
+    /// Keeps a late `failure` as the answer to the next request of this work item. Otherwise the caller would never see
+    /// a slow handler fail, would never use up its attempts, and would retry for ever.
     pub(super) fn keep_failure(&self, failure: CallAnswer) {
-        let failures = &mut self.jobs.0.lock().failures;
+        let failures = &mut self.handlers.0.lock().failures;
         if failures.len() == FAILURES_MAX {
             failures.pop_front();
         }
@@ -156,9 +157,9 @@ impl RunningJob<'_> {
     }
 }
 
-impl Drop for RunningJob<'_> {
+impl Drop for RunningHandler<'_> {
     fn drop(&mut self) {
-        let mut state = self.jobs.0.lock();
+        let mut state = self.handlers.0.lock();
         state.running.remove(&self.key);
         if let Some(count) = self.send.and_then(|command| state.sends.get_mut(command)) {
             *count -= 1;

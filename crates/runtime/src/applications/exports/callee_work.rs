@@ -1,12 +1,12 @@
-//! Runs or withdraws a job of another application: a send, a step or a compensation whose command is handled here.
+//! Runs or withdraws a work item of another application: a job, a step or a compensation whose command is handled here.
 //!
 //! The caller repeats its request, always with the same idempotency key, until this application has recorded an answer.
-//! If the caller gives the job up, it sends a *withdrawal* with that key. The engine commits only the first effect with
-//! a key. So if a charge and its withdrawal arrive at two nodes at once, exactly one of them takes effect.
+//! If the caller gives the item up, it sends a *withdrawal* with that key. The engine commits only the first effect
+//! with a key. So if a charge and its withdrawal arrive at two nodes at once, exactly one of them takes effect.
 //!
-//! # The states of a job
+//! # The states of an item
 //!
-//! The state is in the journal, under the job's key. Each request reads it afresh, so any node can answer. In the
+//! The state is in the journal, under the item's key. Each request reads it afresh, so any node can answer. In the
 //! table, an *edge layer* is middleware around the whole call.
 //!
 //! | state            | what happens                                                  | next state       |
@@ -17,8 +17,8 @@
 //! | new              | the attempt fails in any other way                            | new              |
 //! | new              | the command is a saga, and the saga begins                    | saga running     |
 //! | new              | the handler takes no `Tx`, and a node begins an attempt       | handler running  |
-//! | new              | a withdrawal or an expired send arrives                       | withdrawn        |
-//! | new              | the job becomes older than [`AGE_MAX`]                        | expired          |
+//! | new              | a withdrawal or an expired job arrives                       | withdrawn        |
+//! | new              | the item becomes older than [`AGE_MAX`]                        | expired          |
 //! | saga running     | a withdrawal arrives, and requests that the saga be cancelled | saga running     |
 //! | saga running     | the saga ends as cancelled by the withdrawal                  | withdrawn        |
 //! | saga running     | the saga ends in any other way                                | answered         |
@@ -27,20 +27,20 @@
 //! | handler running  | the handler fails with a permanent fault                      | failed           |
 //! | handler running  | the handler fails in any other way, or its node is lost       | between attempts |
 //! | between attempts | a request arrives, and its node begins an attempt             | handler running  |
-//! | between attempts | a withdrawal or an expired send arrives                       | timed out        |
+//! | between attempts | a withdrawal or an expired job arrives                       | timed out        |
 //!
 //! A *final answer* is a reply, or a rejection that is not transient. The states "answered", "failed", "withdrawn" and
-//! "timed out" are recorded ends, and every later request gets the same result. "Timed out" means that the job was
+//! "timed out" are recorded ends, and every later request gets the same result. "Timed out" means that the item was
 //! withdrawn after its handler had begun. The handler may have had side effects, so the caller gets the fault
 //! `step-timed-out`. "Expired" is not recorded.
 //!
-//! A handler without a `Tx` needs two effects, and therefore two keys. The effect under the job's key records that the
-//! handler has begun. The one under the *second key*, `KEY/answer`, records how the job has ended. The journal does not
-//! tell "handler running" from "between attempts": only the node that runs the handler knows.
+//! A handler without a `Tx` needs two effects, and therefore two keys. The effect under the item's key records that the
+//! handler has begun. The one under the *second key*, `KEY/answer`, records how the item has ended. The journal does
+//! not tell "handler running" from "between attempts": only the node that runs the handler knows.
 //!
 //! # Modules
 //!
-//! - [`recorded`] reads the state of a job from the journal, and writes effects under its keys.
+//! - [`recorded`] reads the state of an item from the journal, and writes effects under its keys.
 //! - [`attempt`] runs the handler once, and records its answer if that is final.
 
 mod attempt;
@@ -57,31 +57,32 @@ use catga_vocabulary::{Context, Fault, FaultCode};
 use self::attempt::HandlerKind;
 use super::exported::ExportedMessage;
 use super::other_nodes::{self, Elsewhere};
-use super::running_jobs::RunningJobs;
-use crate::applications::shards::passed_job;
+use super::running_handlers::RunningHandlers;
+use crate::applications::shards::passed_work;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
-use crate::command::admission::job_keys::{JobMark, OWNER, SENT};
+use crate::command::admission::work_keys::{OWNER, SENT, WorkMark};
 use crate::jobs::of_shard;
 use crate::node::NodeInner;
-use crate::sagas::SagaOfJob;
+use crate::sagas::SagaOfRemoteWork;
 
-/// A job older than this must not begin: it may have run already, and the journal may have forgotten its key since.
+/// A work item older than this must not begin: it may have run already, and the journal may have forgotten its key
+/// since.
 const AGE_MAX: Duration = Duration::from_hours(7 * 24);
 
-/// How long the key of a job is remembered. It is a day longer than [`AGE_MAX`], to allow for clocks that differ.
+/// How long the key of a work item is remembered. It is a day longer than [`AGE_MAX`], to allow for clocks that differ.
 const KEY_RETENTION: Duration = Duration::from_hours(8 * 24);
 
 /// How far the caller's clock may be ahead of this node's clock.
 const AHEAD_MAX: Duration = Duration::from_hours(1);
 
-/// The state for answering one request, which asks either to run a job or to withdraw it.
-pub(super) struct CalleeJob<'a> {
+/// The state for answering one request, which asks either to run a work item or to withdraw it.
+pub(super) struct CalleeWork<'a> {
     node: &'a NodeInner,
     message: &'a ExportedMessage,
     headers: &'a CallHeaders,
-    /// The context for the handler. Its key is the one under which the answer is recorded: at first the key of the job,
-    /// and the second key once `is_external` is true.
+    /// The context for the handler. Its key is the one under which the answer is recorded: at first the key of the work
+    /// item, and the second key once `is_external` is true.
     context: Context,
     /// True once the journal shows that a handler without a `Tx` may have run.
     is_external: bool,
@@ -89,7 +90,7 @@ pub(super) struct CalleeJob<'a> {
     until: Duration,
 }
 
-impl<'a> CalleeJob<'a> {
+impl<'a> CalleeWork<'a> {
     pub(super) fn new(
         node: &'a NodeInner,
         message: &'a ExportedMessage,
@@ -97,16 +98,16 @@ impl<'a> CalleeJob<'a> {
     ) -> Self {
         let mut context = headers.context.clone();
         context.key_retention = Some(KEY_RETENTION);
-        // All job keys belong to `OWNER`. A job from another shard already has that owner, and must keep its `Arc`:
-        // `passed_job` recognizes such a job by the address of the string.
-        if !passed_job::is_marked(&context) {
+        // All work item keys belong to `OWNER`. An item from another shard already has that owner, and must keep its
+        // `Arc`: `passed_work` recognizes such an item by the address of the string.
+        if !passed_work::is_marked(&context) {
             context.key_owner = Some(OWNER.into());
         }
         if !headers.waits_for_saga {
             context.key = context.key.map(|key| [&key, SENT].concat().into());
         }
-        if let Some(job) = message.job_of(node, headers) {
-            context.job = job.handle();
+        if let Some(work) = message.work_of(node, headers) {
+            context.job = work.handle();
         }
 
         let deadline = context.deadline.unwrap_or(node.context.limits.deadline);
@@ -114,18 +115,19 @@ impl<'a> CalleeJob<'a> {
         Self { node, message, headers, context, is_external: false, until }
     }
 
-    /// Answers the request: with the recorded answer if the job has one, and otherwise by an attempt or a withdrawal.
+    /// Answers the request: with the recorded answer if the work item has one, and otherwise by an attempt or a
+    /// withdrawal.
     pub(super) async fn answer(
         mut self,
-        running: &RunningJobs,
+        running: &RunningHandlers,
         body: Bytes,
     ) -> Result<CallAnswer, Fault> {
         self.check_incarnation()?;
         let node = &*self.node.context;
         let name = self.message.message.name;
 
-        // Look for a recorded answer before decoding the body or looking up the handler. A finished job is then not
-        // repeated even if a new release has changed the encoding or the handler.
+        // Look for a recorded answer before decoding the body or looking up the handler. A finished work item is then
+        // not repeated even if a new release has changed the encoding or the handler.
         if let Some(answer) = self.recorded_answer().await? {
             return Ok(answer);
         }
@@ -139,8 +141,8 @@ impl<'a> CalleeJob<'a> {
         // tell the caller to wait.
         let handler = HandlerKind::of(self.node, name);
         let is_plain = handler == HandlerKind::Plain;
-        let mut running_job = if is_plain { running.enter(self.callers_key()) } else { None };
-        if is_plain && running_job.is_none() {
+        let mut running_handler = if is_plain { running.enter(self.callers_key()) } else { None };
+        if is_plain && running_handler.is_none() {
             return Ok(still_running());
         }
         let mut late_failure = None;
@@ -150,7 +152,7 @@ impl<'a> CalleeJob<'a> {
                 Elsewhere::Failed(failure) => late_failure = Some(*failure),
                 Elsewhere::Nothing => {}
             }
-            // Another node may just have ended the job, and this node may lag behind that effect.
+            // Another node may just have ended the work item, and this node may lag behind that effect.
             node.confirmed_head(self.time_left()).await?;
             if let Some(answer) = self.recorded_answer().await? {
                 return Ok(answer);
@@ -161,14 +163,15 @@ impl<'a> CalleeJob<'a> {
             if Failpoint::WithdrawalUnrecorded.is_active() {
                 return Ok(CallAnswer::unrecorded(Said::Withdrawn));
             }
-            return self.record(JobMark::Withdrawn, RecordedAnswer::None).await;
+            return self.record(WorkMark::Withdrawn, RecordedAnswer::None).await;
         }
 
         let payload = self.message.payload(&self.node.context, self.headers, body)?;
-        // A send from another shard may name the key of the saga to begin. A repeated request then joins the same saga,
-        // so nothing needs to be recorded under the job's own key.
+        // A job from another shard may name the key of the saga to begin. A repeated request then joins the same saga,
+        // so nothing needs to be recorded under the work item's own key.
         if self.headers.saga_key.is_some() {
-            let answer = of_shard::answer(&self.node.jobs.scheduler, name, payload, self.headers);
+            let answer =
+                of_shard::answer(&self.node.scheduling.scheduler, name, payload, self.headers);
             return Box::pin(answer).await;
         }
         if handler.is_supervised() && node.supervisor.is_held() {
@@ -176,7 +179,7 @@ impl<'a> CalleeJob<'a> {
             return Err(Fault::new(FaultCode::DependencyUnavailable, message));
         }
 
-        if let Some(running_job) = &mut running_job {
+        if let Some(running_handler) = &mut running_handler {
             // If the previous attempt failed after the caller had stopped waiting, report that failure instead of
             // beginning another attempt.
             if let Some(failure) = late_failure.or_else(|| running.take_failure(self.callers_key()))
@@ -184,7 +187,7 @@ impl<'a> CalleeJob<'a> {
                 return Ok(failure);
             }
             let is_send = !self.headers.waits_for_saga;
-            running_job.admit(node, is_send.then_some(name))?;
+            running_handler.admit(node, is_send.then_some(name))?;
 
             if !self.is_external {
                 let is_first = self.record_begin().await?;
@@ -201,16 +204,16 @@ impl<'a> CalleeJob<'a> {
         let attempt = self.attempt(running, &payload, handler).await;
         // The caller has stopped waiting, so keep a failure for its next request.
         if attempt.is_late
-            && let Some(running_job) = running_job
+            && let Some(running_handler) = running_handler
             && let Ok(failure @ CallAnswer { recorded_at: None, .. }) = &attempt.answer
         {
-            running_job.keep_failure(failure.clone());
+            running_handler.keep_failure(failure.clone());
         }
         attempt.answer
     }
 
-    /// Fails if the caller expects another incarnation of this journal, as happens after a restore. The job may have
-    /// run already and its key may have been lost, so it could run twice.
+    /// Fails if the caller expects another incarnation of this journal, as happens after a restore. The work item may
+    /// have run already and its key may have been lost, so it could run twice.
     ///
     /// A journal in memory has a new incarnation after each start, and is exempt.
     fn check_incarnation(&self) -> Result<(), Fault> {
@@ -225,11 +228,12 @@ impl<'a> CalleeJob<'a> {
         Err(Fault::new(FaultCode::PositionUnknown, message))
     }
 
-    /// True if the job is so old that this journal may have forgotten its key. Fails if the job is from the future.
+    /// True if the work item is so old that this journal may have forgotten its key. Fails if the item is from the
+    /// future.
     fn is_too_old(&self) -> Result<bool, Fault> {
-        let since_ms = self.headers.job_since.unwrap_or_default();
+        let since_ms = self.headers.work_since.unwrap_or_default();
         let now_ms = self.node.context.host.wall_ms();
-        // A job from the future would still look young after its key is forgotten, and could then run again.
+        // A work item from the future would still look young after its key is forgotten, and could then run again.
         if Duration::from_millis(since_ms.saturating_sub(now_ms)) > AHEAD_MAX {
             let message = "the time of the job is more than an hour ahead; check the clocks of both applications";
             return Err(Fault::internal(message));
@@ -239,7 +243,8 @@ impl<'a> CalleeJob<'a> {
         Ok(age > AGE_MAX && !Failpoint::JobTimeUnchecked.is_active())
     }
 
-    /// Answers a job that is too old to begin: with its answer if the journal still has one, or else with `expired`.
+    /// Answers a work item that is too old to begin: with its answer if the journal still has one, or else with
+    /// `expired`.
     async fn answer_too_old(mut self) -> Result<CallAnswer, Fault> {
         // This node may lag behind the effect that has recorded the answer.
         self.node.context.confirmed_head(self.time_left()).await?;
@@ -247,23 +252,27 @@ impl<'a> CalleeJob<'a> {
             return Ok(answer);
         }
 
-        // The key is not known. If the job began a saga, the answer may still be in the saga's stream, which is kept
-        // for longer than the key.
+        // The key is not known. If the work item began a saga, the answer may still be in the saga's stream, which is
+        // kept for longer than the key.
         let answer = self.join_saga().await?;
         answer.ok_or_else(|| {
             Fault::new(FaultCode::Expired, "the job is over a week old, and its key is not known")
         })
     }
 
-    /// True if this request waits for the end of the job's saga. A send never waits. A step waits unless the request is
-    /// marked as *brief*; the caller then asks again later.
+    /// True if this request waits for the end of the work item's saga. A job never waits. A step waits unless the
+    /// request is marked as *brief*; the caller then asks again later.
     fn waits_for_saga(&self) -> bool {
         self.headers.waits_for_saga && !self.headers.is_brief
     }
 
-    /// The saga that the job begins, if its command is a saga.
-    fn saga(&self) -> SagaOfJob<'a> {
-        SagaOfJob::new(&self.node.jobs.scheduler, self.message.message.name, self.key())
+    /// The saga that the work item begins, if its command is a saga.
+    fn saga(&self) -> SagaOfRemoteWork<'a> {
+        SagaOfRemoteWork::new(
+            &self.node.scheduling.scheduler,
+            self.message.message.name,
+            self.key(),
+        )
     }
 
     /// The key under which the answer is recorded.
@@ -271,7 +280,7 @@ impl<'a> CalleeJob<'a> {
         self.context.key.as_deref().unwrap_or_default()
     }
 
-    /// The key as the caller has sent it. Unlike [`key`](Self::key), it is the same in every state of the job.
+    /// The key as the caller has sent it. Unlike [`key`](Self::key), it is the same in every state of the work item.
     fn callers_key(&self) -> &'a str {
         self.headers.context.key.as_deref().unwrap_or_default()
     }

@@ -1,8 +1,8 @@
 //! Waits for a saga that another application has begun here, and cancels it if that application withdraws its request.
 //!
 //! Suppose a step of a shop's saga calls `ShipOrder` in the warehouse, where that command is a saga too. Such a step or
-//! send is a **job** of the shop. The shop repeats its request until the warehouse's saga has ended, and each request
-//! joins that saga through [`SagaOfJob`].
+//! job is a **work item** of the shop. The shop repeats its request until the warehouse's saga has ended, and each
+//! request joins that saga through [`SagaOfRemoteWork`].
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use catga_vocabulary::{Fault, FaultCode, Offset, Outcome, StreamName};
 
 use crate::base::race::unless;
 use crate::base::stored_texts::{cancel_reason, with_saga_state};
-use crate::command::admission::job_keys::OWNER;
+use crate::command::admission::work_keys::OWNER;
 use crate::command::commit::Writes;
 use crate::command::jobs::GotEvents;
 use crate::command::schemas::CommandSchemas;
@@ -20,14 +20,14 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::Scheduler;
 
-/// The saga that runs a job for another application. The saga need not exist.
-pub(crate) struct SagaOfJob<'a> {
+/// The saga that runs a work item for another application. The saga need not exist.
+pub(crate) struct SagaOfRemoteWork<'a> {
     scheduler: &'a Scheduler,
     command: &'a str,
     id: SagaId,
 }
 
-/// What [`SagaOfJob::join`] has found.
+/// What [`SagaOfRemoteWork::join`] has found.
 pub(crate) struct JoinedSaga {
     /// The answer of the saga, or the fault `saga-running`.
     pub(crate) result: StepResult,
@@ -37,8 +37,8 @@ pub(crate) struct JoinedSaga {
     pub(crate) got: GotEvents,
 }
 
-impl<'a> SagaOfJob<'a> {
-    /// The saga of the job that calls `command` with `key`.
+impl<'a> SagaOfRemoteWork<'a> {
+    /// The saga of the work item that calls `command` with `key`.
     pub(crate) fn new(scheduler: &'a Scheduler, command: &'a str, key: &str) -> Self {
         Self { scheduler, command, id: SagaId::new(command, key, Some(OWNER)) }
     }
