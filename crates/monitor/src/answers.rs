@@ -2,54 +2,19 @@
 
 use std::ops::RangeInclusive;
 
+use catga_operator_api::monitoring::{MissingNode, MissingReason};
 use catga_runtime::Unanswered;
 use catga_vocabulary::NodeName;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A member that has not answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMissingNode))]
-pub struct MissingNode {
-    /// Its name.
-    pub node: String,
-    /// Why its answer is missing.
-    pub reason: MissingReason,
-}
-
-/// Why a member has not answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMissingReason))]
-#[serde(rename_all = "kebab-case")]
-pub enum MissingReason {
-    /// No response arrived in time.
-    Silent,
-    /// It has no server with operator routes, or has not started it yet.
-    NoOperatorRoutes,
-    /// It shuts down.
-    Stopping,
-    /// Its answer exceeds the limit.
-    TooLarge,
-    /// The question or the answer cannot be decoded.
-    Unreadable,
-}
-
-impl MissingNode {
-    /// The member `node`, which has not answered.
-    pub fn new(node: &NodeName, why: Unanswered) -> Self {
-        Self { node: node.to_string(), reason: why.into() }
-    }
-}
-
-impl From<Unanswered> for MissingReason {
-    fn from(why: Unanswered) -> Self {
-        match why {
-            Unanswered::Silent => Self::Silent,
-            Unanswered::NoOperatorRoutes => Self::NoOperatorRoutes,
-            Unanswered::Stopping => Self::Stopping,
-            Unanswered::TooLarge => Self::TooLarge,
-            Unanswered::Unreadable => Self::Unreadable,
-        }
+pub(crate) fn missing_reason(why: Unanswered) -> MissingReason {
+    match why {
+        Unanswered::Silent => MissingReason::Silent,
+        Unanswered::NoOperatorRoutes => MissingReason::NoOperatorRoutes,
+        Unanswered::Stopping => MissingReason::Stopping,
+        Unanswered::TooLarge => MissingReason::TooLarge,
+        Unanswered::Unreadable => MissingReason::Unreadable,
     }
 }
 
@@ -106,7 +71,9 @@ pub(crate) fn answered<T>(
     for (node, answer) in all {
         match answer {
             Ok(answer) => answers.push(answer),
-            Err(why) => missing.push(MissingNode::new(&node, why)),
+            Err(why) => {
+                missing.push(MissingNode { node: node.to_string(), reason: missing_reason(why) })
+            }
         }
     }
     (answers, missing)

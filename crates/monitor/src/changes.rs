@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_operator_api::monitoring::{Build, Change, ChangeKind, NodeFinding};
 use catga_runtime::{ClusterStatus, FindingCode, MemberState};
 use serde::{Deserialize, Serialize};
 
 use crate::answers::known_items;
-use crate::nodes::{Build, NodeFinding};
+use crate::nodes::finding::public_parameters;
 use crate::requests::route_health::RoutePast;
 
 /// The most changes that a node keeps, and that a cluster reports.
@@ -18,51 +19,6 @@ const SAME_CHANGE_MS: u64 = 60_000;
 
 /// A member that is unreachable for less time is no change.
 const UNREACHABLE_MS: u64 = 2000;
-
-/// One change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaChange))]
-#[serde(rename_all = "camelCase")]
-pub struct Change {
-    /// When it was seen, in milliseconds since 1970.
-    pub at_ms: u64,
-    /// What has happened.
-    pub kind: ChangeKind,
-    /// The node that it concerns.
-    pub node: String,
-    /// The `build` and that `before`; the `term` and the leader `before`; or the `code` of a finding with the parameters
-    /// that viewers may see.
-    pub parameters: BTreeMap<String, String>,
-}
-
-/// What has happened to a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaChangeKind))]
-#[serde(rename_all = "kebab-case")]
-pub enum ChangeKind {
-    /// It has started.
-    Started,
-    /// It has started with another build.
-    Build,
-    /// It has stopped in order.
-    Stopped,
-    /// It has become the leader.
-    Leader,
-    /// It has become a member.
-    Joined,
-    /// It has become a voter.
-    Promoted,
-    /// Another member cannot reach it.
-    Unreachable,
-    /// It is no longer a member.
-    Left,
-    /// It has made a backup.
-    Backup,
-    /// It has a new finding.
-    FindingBegan,
-    /// One of its findings has ended.
-    FindingEnded,
-}
 
 type Parameters = BTreeMap<String, String>;
 
@@ -200,7 +156,7 @@ impl Seen {
         let noted =
             [FindingCode::Draining, FindingCode::MemberUnreachable].map(FindingCode::as_str);
         for finding in findings.iter().filter(|finding| !noted.contains(&&*finding.code)) {
-            let mut parameters = finding.public_parameters();
+            let mut parameters = public_parameters(finding);
             parameters.insert("code".to_owned(), finding.code.clone());
             if self.findings.insert(parameters.clone()) && !before.remove(&parameters) {
                 remembered.note(finding.since_ms, ChangeKind::FindingBegan, own, parameters);

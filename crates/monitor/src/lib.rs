@@ -14,18 +14,13 @@ mod requests;
 mod scans;
 mod series;
 
-pub use answers::{MissingNode, MissingReason};
-pub use changes::{Change, ChangeKind};
 pub use history::{
     Cause, CauseKind, CauseState, CauseTree, CauseTrees, EffectJob, FoundIds, RecentStreams,
     WrongPosition, find_id, recent_streams,
 };
 pub use monitor::{Monitor, ServerFacts};
-pub use nodes::{
-    Build, ClusterNodes, ClusterReport, ClusterState, Jobs, Member, NodeFinding, NodeReport,
-    Reader, SagaCount, SendBacklog, System, ViewerFinding, ViewerNodes,
-};
-pub use performance::{AdviceList, ClusterPerformance, HotStreams, LastProfile, SlowCommands};
+pub use nodes::nodes_for_viewer;
+pub use performance::ClusterPerformance;
 pub use requests::FailedRequest;
 pub use scans::{ScanBudget, Scans};
-pub use series::{ClusterSeries, Metric, SeriesLine, SeriesQuery, Split};
+pub use series::{SeriesQuery, Split};

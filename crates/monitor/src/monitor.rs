@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_host::{AbortOnDrop, BoxFuture};
+use catga_operator_api::monitoring::{ClusterNodes, ClusterSeries};
 use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
 use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
@@ -14,10 +15,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::FailedRequest;
-use crate::nodes::{self, ClusterNodes, NodesCache};
+use crate::nodes::{self, NodesCache};
 use crate::recorder::Recorder;
 use crate::requests::causes::Causes;
-use crate::series::{self, ClusterSeries, SeriesQuery};
+use crate::series::{self, SeriesQuery};
 
 /// The most members that get a question.
 pub(crate) const ASKED_MAX: usize = 32;
@@ -108,14 +109,14 @@ impl Monitor {
         Box::pin(async move {
             let asked_ms = self.node().host().wall_ms();
             let answers = self.ask_all(series::QUESTION, query).await;
-            ClusterSeries::merge(query, asked_ms..=self.node().host().wall_ms(), answers)
+            series::merge(query, asked_ms..=self.node().host().wall_ms(), answers)
         })
     }
 
     /// The series of this node alone.
     pub fn own_series(&self, query: &SeriesQuery) -> ClusterSeries {
         let own = self.0.recorder.series(query);
-        ClusterSeries::merge(query, own.now_ms..=own.now_ms, vec![(self.node().name(), Ok(own))])
+        series::merge(query, own.now_ms..=own.now_ms, vec![(self.node().name(), Ok(own))])
     }
 
     /// Answers `question` with `answer`. Both the request and the answer are sent as JSON.

@@ -10,14 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::BoxFuture;
+use catga_operator_api::performance::{AdviceList, HotStreams, LastProfile, SlowCommands};
 use catga_runtime::Performance;
 use parking_lot::Mutex;
 
-pub use self::advice::AdviceList;
 use self::advice::Evidence;
-pub use self::hot_streams::HotStreams;
-pub use self::profile::LastProfile;
-pub use self::slow::SlowCommands;
 use crate::Monitor;
 
 /// How long the asked node waits for the others.
@@ -45,17 +42,17 @@ impl ClusterPerformance {
 
     /// The last `most` slow and failed commands of each node, of one `message` or of all.
     pub fn slow(&self, message: Option<String>, most: usize) -> BoxFuture<'_, SlowCommands> {
-        Box::pin(SlowCommands::of(&self.monitor, message, most))
+        Box::pin(slow::gather(&self.monitor, message, most))
     }
 
     /// The streams with the most conflicts and waiting in the last minute.
     pub async fn hot_streams(&self) -> HotStreams {
-        HotStreams::of(&self.monitor).await
+        hot_streams::gather(&self.monitor).await
     }
 
     /// The running or the last profile.
     pub async fn profile(&self) -> LastProfile {
-        LastProfile::of(&self.monitor).await
+        profile::gather(&self.monitor).await
     }
 
     /// Starts a profile on all nodes, and returns it.

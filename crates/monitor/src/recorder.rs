@@ -5,18 +5,20 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use catga_host::{Host, Task, timeout};
+use catga_operator_api::monitoring::{Build, ChangeKind, Metric, NodeFinding, NodeReport};
 use catga_runtime::{ClusterStatus, Node};
 use parking_lot::Mutex;
 
 use crate::ServerFacts;
-use crate::changes::{ChangeKind, Seen};
-use crate::nodes::{Build, NodeFinding, NodeReport};
+use crate::changes::Seen;
+use crate::nodes::finding::findings_of;
+use crate::nodes::report::report_of;
 use crate::requests::Requests;
 use crate::requests::route_health::Step;
 use crate::series::reading::Reading;
 use crate::series::saved::Saved;
 use crate::series::store::FINE;
-use crate::series::{Metric, NodeSeries, SeriesQuery};
+use crate::series::{NodeSeries, SeriesQuery};
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -88,11 +90,10 @@ impl Recorder {
         let metrics = self.node.metrics_text();
         let status = node.cluster().status();
         let health = node.health();
-        let mut report = NodeReport::new(node, (&status, &metrics), &self.server);
+        let mut report = report_of(node, &status, &metrics, &self.server);
         report.is_ready = health.ready;
         report.started_ms = self.started_ms;
-        let mut findings =
-            NodeFinding::all(status.node.as_str(), &health.findings, &mut report.omitted);
+        let mut findings = findings_of(status.node.as_str(), &health.findings, &mut report.omitted);
         findings.iter_mut().for_each(|it| self.requests.lock().complete(node, it));
         self.remember(&status, &findings, &mut report);
         Look { report, findings, metrics }

@@ -6,12 +6,12 @@ pub(crate) mod route_health;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use catga_operator_api::monitoring::{Metric, NodeFinding};
 use catga_runtime::{Finding, FindingCode, Node, Performance};
 use catga_vocabulary::Offset;
 
 use self::route_health::{RouteHealth, Step};
-use crate::NodeFinding;
-use crate::series::metric::{Key, Metric};
+use crate::series::metric::Key;
 
 /// Probes, also if the program serves them itself, and the route at which importers wait for events.
 const UNCOUNTED: [&str; 7] = [

@@ -14,9 +14,7 @@ use std::time::Duration;
 
 use catga_runtime::Question;
 
-pub(crate) use self::merge::NodeSeries;
-pub use self::merge::{ClusterSeries, SeriesLine};
-pub use self::metric::Metric;
+pub(crate) use self::merge::{NodeSeries, merge};
 pub use self::query::{SeriesQuery, Split};
 
 pub(crate) const QUESTION: Question =

@@ -6,6 +6,8 @@
 //! For the same reason a state is a `String`, and a new field is an `Option` or has `#[serde(default)]`.
 
 mod list;
+pub mod monitoring;
+pub mod performance;
 pub mod problem;
 pub mod schedules;
 

@@ -1,6 +1,7 @@
 //! The state of all members, and their series. Neither needs a leader.
 
-use catga_monitor::SeriesQuery;
+use catga_monitor::{SeriesQuery, nodes_for_viewer};
+use catga_operator_api::monitoring::{ClusterNodes, ClusterSeries};
 
 use super::history::rejection::Rejection;
 use super::request::{AdminRequest, AdminRoute, Answer, found};
@@ -17,7 +18,7 @@ const NODES: BuiltIn = BuiltIn {
     summary: "Asks each member for its state and its findings",
     role: Some(Role::Viewer),
     answer: "The members, at most 2 s ago",
-    reply: Reply::Named(named!(catga_monitor::ClusterNodes, "CatgaNodes")),
+    reply: Reply::Named(named!(ClusterNodes, "CatgaNodes")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -47,13 +48,13 @@ const SERIES: BuiltIn = BuiltIn {
     summary: "Reads the recent series of all members, merged",
     query: &[SECONDS, POINTS, SELECT, SUBJECT, CHANGES],
     answer: "The selected series",
-    reply: Reply::Named(named!(catga_monitor::ClusterSeries, "CatgaSeries")),
+    reply: Reply::Named(named!(ClusterSeries, "CatgaSeries")),
     ..NODES
 };
 
 async fn nodes(request: &mut AdminRequest) -> Answer {
     let nodes = request.checked()?.state.monitor.nodes().await;
-    if request.is_viewer() { found(&nodes.for_viewer()) } else { found(&*nodes) }
+    if request.is_viewer() { found(&nodes_for_viewer(&nodes)) } else { found(&*nodes) }
 }
 
 async fn series(request: &mut AdminRequest) -> Answer {

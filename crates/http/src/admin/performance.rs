@@ -1,7 +1,7 @@
 //! Advice, slow commands, hot streams and profiles of all members.
 
 use axum::http::{Method, StatusCode};
-use catga_monitor::{LastProfile, SlowCommands};
+use catga_operator_api::performance::{AdviceList, HotStreams, LastProfile, SlowCommands};
 
 use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
@@ -26,7 +26,7 @@ const ADVICE: BuiltIn = BuiltIn {
     summary: "Says what slows the cluster down, and what to do about it",
     role: Some(Role::Viewer),
     answer: "The advice; none for a healthy cluster",
-    reply: Reply::Named(named!(catga_monitor::AdviceList, "CatgaAdviceList")),
+    reply: Reply::Named(named!(AdviceList, "CatgaAdviceList")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -53,7 +53,7 @@ const HOT_STREAMS: BuiltIn = BuiltIn {
     name: "ListHotStreams",
     summary: "Lists the streams and tags with the most conflicts and waiting in the last minute",
     answer: "At most 32. A viewer gets only their categories",
-    reply: Reply::Named(named!(catga_monitor::HotStreams, "CatgaHotStreams")),
+    reply: Reply::Named(named!(HotStreams, "CatgaHotStreams")),
     ..ADVICE
 };
 
@@ -88,13 +88,19 @@ async fn slow(request: &mut AdminRequest) -> Answer {
     let message = request.query.text(MESSAGE.name);
     let most = SlowCommands::LIMIT_MAX;
     let limit = request.query.up_to(LIMIT.name, most as u64).map_or(most, |limit| limit as usize);
-    let slow = request.checked()?.state.performance.slow(message, limit).await;
-    if request.is_viewer() { found(&slow.for_viewers()) } else { found(&slow) }
+    let mut slow = request.checked()?.state.performance.slow(message, limit).await;
+    if request.is_viewer() {
+        slow.restrict_to_viewer();
+    }
+    found(&slow)
 }
 
 async fn hot_streams(request: &mut AdminRequest) -> Answer {
-    let hot = request.checked()?.state.performance.hot_streams().await;
-    if request.is_viewer() { found(&hot.for_viewers()) } else { found(&hot) }
+    let mut hot = request.checked()?.state.performance.hot_streams().await;
+    if request.is_viewer() {
+        hot.restrict_to_viewer();
+    }
+    found(&hot)
 }
 
 async fn profile(request: &mut AdminRequest) -> Answer {

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use catga_operator_api::monitoring::{ClusterSeries, Metric};
+use catga_operator_api::performance::{Advice, AdviceList, HotStreams, LastProfile};
 use catga_runtime::Inventory;
 use futures_util::future::join4;
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{HotStreams, LastProfile};
-use crate::{ClusterSeries, Metric, MissingNode, Monitor, SeriesQuery, Split};
+use super::{hot_streams, profile};
+use crate::{Monitor, SeriesQuery, Split};
 
 /// Fewer commands say too little.
 const COMMANDS_MIN: f64 = 100.0;
@@ -34,28 +35,6 @@ const PROFILE_AGE_MS_MAX: f64 = 600_000.0;
 /// For how many minutes a lag must grow, and by how many effects in all.
 const LAG_MINUTES: usize = 5;
 const LAG_GROWTH_MIN: f32 = 100.0;
-
-/// What slows the cluster down. A healthy cluster has no advice.
-#[derive(Debug, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaAdviceList))]
-pub struct AdviceList {
-    advice: Vec<Advice>,
-    /// The commands of the last minute. Advice needs 100.
-    commands: f64,
-    missing: Vec<MissingNode>,
-}
-
-#[derive(Debug, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaAdvice))]
-struct Advice {
-    /// `busy-processor`, `slow-disk`, `slow-network`, `hot-stream`, `blocking-code`, `slow-view` or `growing-lag`.
-    code: &'static str,
-    /// The names and the numbers of the message.
-    #[cfg_attr(feature = "schemas", schema(value_type = BTreeMap<String, Value>))]
-    parameters: Value,
-    /// The advice in English.
-    message: String,
-}
 
 /// All that the rules read.
 #[derive(Debug)]
@@ -85,7 +64,7 @@ impl Evidence {
         let minute = monitor.series(&minute);
         let minutes = monitor.series(&minutes);
         let (minute, minutes, hot_streams, profile) =
-            join4(minute, minutes, HotStreams::of(monitor), LastProfile::of(monitor)).await;
+            join4(minute, minutes, hot_streams::gather(monitor), profile::gather(monitor)).await;
         let readers = Inventory::of(monitor.node()).events.values().flat_map(|it| &it.readers);
         let views = readers.filter(|(kind, _)| matches!(*kind, "projection" | "table"));
         let mut views: Vec<_> = views.map(|(_, name)| *name).collect();
@@ -118,11 +97,14 @@ impl Evidence {
             self.minute.of(Metric::Processor).filter(|it| it.part.as_deref() == Some("waiting"));
         let (node, percent) = waits
             .filter_map(|it| Some((it.subject.as_deref()?, (it.total() / seconds * 100.0).round())))
-            .filter(|it| advice.code == "slow-network" || advice.parameters["node"] == it.0)
+            .filter(|it| {
+                advice.code == "slow-network"
+                    || advice.parameters.get("node").is_some_and(|node| node == it.0)
+            })
             .find(|it| it.1 >= BUSY_PERCENT)?;
         Some(Advice {
-            code: "busy-processor",
-            parameters: json!({ "node": node, "percent": percent }),
+            code: "busy-processor".to_owned(),
+            parameters: parameters(&[("node", node.into()), ("percent", percent.into())]),
             message: format!(
                 "Work on {node} waited for a processor during {percent} % of the last minute. Give it more cores."
             ),
@@ -140,8 +122,12 @@ impl Evidence {
             }
         }
         let advice = found.into_iter().map(|(node, (syncs, ms))| Advice {
-            code: "slow-disk",
-            parameters: json!({ "node": node, "syncs": syncs, "ms": ms }),
+            code: "slow-disk".to_owned(),
+            parameters: parameters(&[
+                ("node", node.into()),
+                ("syncs", syncs.into()),
+                ("ms", ms.into()),
+            ]),
             message: format!(
                 "{node} had {syncs} syncs of over {ms} ms in the last minute. Check its disk with `doctor`."
             ),
@@ -164,8 +150,8 @@ impl Evidence {
         let (commands, seconds) = self.in_stage("replicate").fold((0.0, 0.0), sum);
         let ms = mean_above(STAGE_MS_MAX, seconds * 1e3, commands)?;
         Some(Advice {
-            code: "slow-network",
-            parameters: json!({ "commands": commands, "ms": ms }),
+            code: "slow-network".to_owned(),
+            parameters: parameters(&[("commands", commands.into()), ("ms", ms.into())]),
             message: format!(
                 "{commands} commands waited {ms} ms on average to be replicated, and no disk is slow. Check the \
                  network between the voters, or to the server that has the log."
@@ -187,8 +173,13 @@ impl Evidence {
         };
         let culprit = view.map_or("A projection or a table".to_owned(), |it| format!("`{it}`"));
         Some(Advice {
-            code: "slow-view",
-            parameters: json!({ "message": message, "commands": commands, "ms": ms, "view": view }),
+            code: "slow-view".to_owned(),
+            parameters: parameters(&[
+                ("message", message.into()),
+                ("commands", commands.into()),
+                ("ms", ms.into()),
+                ("view", view.into()),
+            ]),
             message: format!(
                 "{commands} commands `{message}` waited {ms} ms on average for the views of their service. {culprit} \
                  folds too slowly."
@@ -203,8 +194,8 @@ impl Evidence {
         let category = hottest.heat.category.as_deref();
         let ms = mean_above(WAIT_MS_MAX, hottest.heat.waited_ms, commands as f64)?;
         let percent = (hottest.heat.waited_ms / totals.waited_ms * 100.0).round();
-        let view = hottest.heat.view.as_ref();
-        let name = (!is_for_viewer).then_some(&hottest.name).or(view);
+        let view = hottest.heat.view.as_deref();
+        let name = if is_for_viewer { view } else { hottest.name.as_deref() };
         let (subject, remedy) = match (category, view) {
             (Some(_), _) => ("stream", "Split that aggregate, or use `append`."),
             (None, Some(_)) => ("read model", "Narrow the condition with `tx.require`."),
@@ -212,11 +203,15 @@ impl Evidence {
         };
         let named = name.map_or(format!("one {subject}"), |it| format!("the {subject} `{it}`"));
         Some(Advice {
-            code: "hot-stream",
-            parameters: json!({
-                "name": name, "category": category, "view": view,
-                "commands": commands, "ms": ms, "percent": percent,
-            }),
+            code: "hot-stream".to_owned(),
+            parameters: parameters(&[
+                ("name", name.into()),
+                ("category", category.into()),
+                ("view", view.into()),
+                ("commands", commands.into()),
+                ("ms", ms.into()),
+                ("percent", percent.into()),
+            ]),
             message: format!(
                 "{commands} commands waited {ms} ms on average for {named}, which has {percent} % of all waiting. \
                  {remedy}"
@@ -231,7 +226,7 @@ impl Evidence {
         let mut calls = 0.0;
         // A table folds on a thread of its own.
         for frame in profile.frames.iter().filter(|it| it.kind != "table") {
-            let (long, polls, longest) = found.entry((&frame.kind, &frame.name)).or_default();
+            let (long, polls, longest) = found.entry((&*frame.kind, &*frame.name)).or_default();
             *long = long.saturating_add(frame.long_polls);
             *polls = polls.saturating_add(frame.polls);
             *longest = longest.max(frame.longest_ms.round());
@@ -244,10 +239,15 @@ impl Evidence {
         found.retain(|_, (long, ..)| has_enough && *long >= LONG_POLLS_MIN);
         let seconds = profile.seconds;
         let advice = found.into_iter().map(|((kind, name), (long, polls, ms))| Advice {
-            code: "blocking-code",
-            parameters: json!({
-                "kind": kind, "name": name, "longPolls": long, "polls": polls, "ms": ms, "seconds": seconds,
-            }),
+            code: "blocking-code".to_owned(),
+            parameters: parameters(&[
+                ("kind", kind.into()),
+                ("name", name.into()),
+                ("longPolls", long.into()),
+                ("polls", polls.into()),
+                ("ms", ms.into()),
+                ("seconds", seconds.into()),
+            ]),
             message: format!(
                 "In a profile of {seconds} s, {long} of {polls} polls of the {kind} `{name}` took over 10 ms, and the \
                  longest {ms} ms. It blocks a thread, or the machine is overloaded."
@@ -260,14 +260,19 @@ impl Evidence {
         let has_enough = commands(&self.minutes) >= COMMANDS_MIN;
         self.minutes.of(Metric::Lag).filter(move |_| has_enough).filter_map(|line| {
             let reader = line.subject.as_deref()?;
-let lags = line.values.iter().copied();
+            let lags = line.values.iter().copied();
             let lags: Vec<f32> = lags.collect::<Option<_>>()?;
             let from = *lags.first()?;
-let to = *lags.get(LAG_MINUTES)?;
+            let to = *lags.get(LAG_MINUTES)?;
             let grows = lags.is_sorted_by(|one, next| one < next) && to - from >= LAG_GROWTH_MIN;
             grows.then(|| Advice {
-                code: "growing-lag",
-                parameters: json!({ "reader": reader, "from": from, "to": to, "minutes": LAG_MINUTES }),
+                code: "growing-lag".to_owned(),
+                parameters: parameters(&[
+                    ("reader", reader.into()),
+                    ("from", from.into()),
+                    ("to", to.into()),
+                    ("minutes", LAG_MINUTES.into()),
+                ]),
                 message: format!(
                     "The lag of `{reader}` has grown for {LAG_MINUTES} minutes, from {from} to {to} effects. It is too \
                      slow, or it has stopped."
@@ -275,6 +280,10 @@ let to = *lags.get(LAG_MINUTES)?;
             })
         })
     }
+}
+
+fn parameters(pairs: &[(&str, Value)]) -> BTreeMap<String, Value> {
+    pairs.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect()
 }
 
 /// Rounded, since a sample at the edge of the period counts in part.

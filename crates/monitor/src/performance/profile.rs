@@ -3,64 +3,20 @@
 use std::time::Duration;
 
 use catga_host::BoxFuture;
+use catga_operator_api::performance::{Frame, LastProfile, Profile};
 use catga_runtime::{Performance, Question};
 use catga_vocabulary::{Fault, FaultCode};
 use serde::{Deserialize, Serialize};
 
 use super::{WAIT, millis};
+use crate::Monitor;
 use crate::answers::answered;
-use crate::{MissingNode, Monitor};
 
 const START: Question = Question { name: "start-profile", bytes_max: 64, wait: WAIT };
 const PROFILE: Question = Question { name: "profile", bytes_max: 256 << 10, wait: WAIT };
 
 /// The most frames that a node reports: the busiest.
 const FRAMES_MAX: usize = 500;
-
-/// The running or the last profile. It has only the names that the program declares, so viewers get all of it.
-#[derive(Debug, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaLastProfile))]
-pub struct LastProfile {
-    /// Null if no node has recorded one since its start.
-    pub(super) profile: Option<Profile>,
-    missing: Vec<MissingNode>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaProfile))]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Profile {
-    /// The time since its start.
-    pub(super) age_ms: f64,
-    /// How long it records.
-    pub(super) seconds: u64,
-    is_running: bool,
-    /// The nodes that record it.
-    nodes: Vec<String>,
-    /// The busiest first.
-    pub(super) frames: Vec<Frame>,
-}
-
-/// What one handler, subscriber, saga or fold did on one node.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaProfileFrame))]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Frame {
-    node: String,
-    /// `command`, `query`, `saga`, `subscriber`, `outbox`, `projection` or `table`.
-    pub(super) kind: String,
-    pub(super) name: String,
-    pub(super) calls: u64,
-    pub(super) polls: u64,
-    /// The polls of over 10 ms.
-    pub(super) long_polls: u64,
-    /// The time within polls, for which it held a thread.
-    busy_ms: f64,
-    /// The time between polls.
-    waiting_ms: f64,
-    /// The longest poll.
-    pub(super) longest_ms: f64,
-}
 
 #[derive(Serialize, Deserialize)]
 struct Start {
@@ -106,46 +62,41 @@ pub(super) fn answer(monitor: &Monitor) {
 }
 
 pub(super) async fn start(monitor: &Monitor, seconds: u64) -> Result<LastProfile, Fault> {
-    if !LastProfile::of(monitor).await.profile.is_some_and(|it| it.is_running) {
+    if !gather(monitor).await.profile.is_some_and(|it| it.is_running) {
         let start = Start { id: monitor.node().host().random(), seconds };
         let (started, _): (Vec<bool>, _) = answered(monitor.ask_all(START, &start).await);
         if started.contains(&true) {
-            return Ok(LastProfile::of(monitor).await);
+            return Ok(gather(monitor).await);
         }
     }
     Err(Fault::new(FaultCode::WrongState, "another profile is running; wait for its end"))
 }
 
-impl LastProfile {
-    /// The length of the longest profile.
-    pub const SECONDS_MAX: u64 = 30;
-
-    pub(super) fn of(monitor: &Monitor) -> BoxFuture<'_, Self> {
-        Box::pin(async move {
-            let (nodes, missing): (Vec<Option<OfNode>>, _) =
-                answered(monitor.ask_all(PROFILE, &()).await);
-            // A node that was cut off may have only an earlier one.
-            let newest = nodes
-                .iter()
-                .flatten()
-                .min_by(|one, other| one.profile.age_ms.total_cmp(&other.profile.age_ms));
-            let newest = newest.map(|it| it.id);
-            let mut profile: Option<Profile> = None;
-            for node in nodes {
-                match (node.filter(|it| Some(it.id) == newest), &mut profile) {
-                    (None, _) => {}
-                    (Some(first), None) => profile = Some(first.profile),
-                    (Some(OfNode { profile: mut part, .. }), Some(all)) => {
-                        all.is_running |= part.is_running;
-                        all.nodes.append(&mut part.nodes);
-                        all.frames.append(&mut part.frames);
-                    }
+pub(super) fn gather(monitor: &Monitor) -> BoxFuture<'_, LastProfile> {
+    Box::pin(async move {
+        let (nodes, missing): (Vec<Option<OfNode>>, _) =
+            answered(monitor.ask_all(PROFILE, &()).await);
+        // A node that was cut off may have only an earlier one.
+        let newest = nodes
+            .iter()
+            .flatten()
+            .min_by(|one, other| one.profile.age_ms.total_cmp(&other.profile.age_ms));
+        let newest = newest.map(|it| it.id);
+        let mut profile: Option<Profile> = None;
+        for node in nodes {
+            match (node.filter(|it| Some(it.id) == newest), &mut profile) {
+                (None, _) => {}
+                (Some(first), None) => profile = Some(first.profile),
+                (Some(OfNode { profile: mut part, .. }), Some(all)) => {
+                    all.is_running |= part.is_running;
+                    all.nodes.append(&mut part.nodes);
+                    all.frames.append(&mut part.frames);
                 }
             }
-            if let Some(profile) = &mut profile {
-                profile.frames.sort_by(|one, other| other.busy_ms.total_cmp(&one.busy_ms));
-            }
-            Self { profile, missing }
-        })
-    }
+        }
+        if let Some(profile) = &mut profile {
+            profile.frames.sort_by(|one, other| other.busy_ms.total_cmp(&one.busy_ms));
+        }
+        LastProfile { profile, missing }
+    })
 }

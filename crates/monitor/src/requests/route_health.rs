@@ -6,13 +6,14 @@
 
 use std::mem::take;
 
+use catga_operator_api::monitoring::Build;
 use catga_runtime::{Finding, FindingCode};
 use catga_vocabulary::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::causes::Causes;
+use crate::FailedRequest;
 use crate::series::store::FINE;
-use crate::{Build, FailedRequest};
 
 /// A step is bad if one of this many requests has failed, in it and of late, without the refused ones.
 /// So many good requests end a run of bad steps.

@@ -1,10 +1,11 @@
 use catga_fuzz::{Choices, CountingAllocator, allocated};
+use catga_operator_api::monitoring::Metric;
 use catga_vocabulary::payload_hash;
 
-use super::metric::{Key, Metric};
+use super::metric::Key;
 use super::reading::Reading;
 use super::saved::Saved;
-use super::{ClusterSeries, NodeSeries, SeriesQuery, Split};
+use super::{NodeSeries, SeriesQuery, Split, merge};
 use crate::metrics_text::samples;
 
 #[global_allocator]
@@ -69,7 +70,7 @@ fn any_answer_of_a_member_gives_series_of_one_length() {
         choices.change(&mut json);
         let Ok(answer) = serde_json::from_slice::<NodeSeries>(&json) else { return };
         let answers = vec![(catga_vocabulary::NodeName::new("node1"), Ok(answer))];
-        let merged = ClusterSeries::merge(&query, now_ms..=now_ms, answers);
+        let merged = merge(&query, now_ms..=now_ms, answers);
         assert!(merged.seconds.len() <= SeriesQuery::POINTS_MAX as usize);
         assert!(merged.series.iter().all(|line| line.values.len() == merged.seconds.len()));
     });

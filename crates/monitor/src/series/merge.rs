@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use catga_operator_api::monitoring::{Change, ClusterSeries, SeriesLine};
 use catga_runtime::Unanswered;
 use catga_vocabulary::NodeName;
 use serde::{Deserialize, Serialize};
 
-use super::metric::{Key, Metric};
+use super::metric::{Key, combine};
 use super::store::Store;
 use super::{QUESTION, SeriesQuery};
-use crate::answers::{MissingNode, answered, clock_offset_ms, fit, on_own_clock};
-use crate::changes::{self, Change};
+use crate::answers::{answered, clock_offset_ms, fit, on_own_clock};
+use crate::changes;
 
 /// The bytes of an answer besides its series and changes.
 const FRAME_BYTES: usize = 8 << 10;
@@ -26,52 +27,8 @@ pub(crate) struct NodeSeries {
     is_truncated: bool,
 }
 
-/// The series of a cluster. They contain only numbers and the names that the program declares, so viewers get them too.
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSeries))]
-#[serde(rename_all = "camelCase")]
-pub struct ClusterSeries {
-    /// The beginning of the first point, in milliseconds since 1970.
-    pub start_ms: u64,
-    /// The length of each point.
-    pub point_ms: u64,
-    /// The sampled time of each point; null if no node has sampled it. A rate is a count divided by this.
-    pub seconds: Vec<Option<f32>>,
-    /// The selected series. A count that was zero in the whole period has none.
-    pub series: Vec<SeriesLine>,
-    /// The changes of the period, newest first, if they were asked for.
-    pub changes: Vec<Change>,
-    /// The members whose series are not included.
-    pub missing: Vec<MissingNode>,
-    /// True if a node has left out series, since it has too many or its answer was too large.
-    pub truncated: bool,
-}
-
-/// One series.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSeriesLine))]
-pub struct SeriesLine {
-    /// What it measures.
-    pub metric: Metric,
-    /// The message, reader, node or system; null for the sum of all.
-    #[cfg_attr(feature = "schemas", schema(required))]
-    pub subject: Option<String>,
-    /// The bucket, stage or state; null for the sum of all.
-    #[cfg_attr(feature = "schemas", schema(required))]
-    pub part: Option<String>,
-    /// The value of each point; null if it is not known.
-    pub values: Vec<Option<f32>>,
-}
-
-impl SeriesLine {
-    /// The sum of all known values.
-    pub fn total(&self) -> f64 {
-        self.values.iter().flatten().copied().map(f64::from).sum()
-    }
-
-    fn new((Key { metric, subject, part }, values): (Key, Vec<f32>)) -> Self {
-        Self { metric, subject, part, values: known(&values) }
-    }
+fn line_of((Key { metric, subject, part }, values): (Key, Vec<f32>)) -> SeriesLine {
+    SeriesLine { metric, subject, part, values: known(&values) }
 }
 
 fn known(values: &[f32]) -> Vec<Option<f32>> {
@@ -82,7 +39,7 @@ impl NodeSeries {
     /// Answers `query` within the limit of the question.
     pub(crate) fn new(store: &Store, changes: &[Change], query: &SeriesQuery, now_ms: u64) -> Self {
         let (seconds, series) = store.select(query, now_ms);
-        let mut series = Vec::from_iter(series.into_iter().map(SeriesLine::new));
+        let mut series = Vec::from_iter(series.into_iter().map(line_of));
         let start_ms = query.start_ms(now_ms);
         let changes = changes.iter().rev().filter(|it| query.has_changes && it.at_ms >= start_ms);
         let mut changes = changes.cloned().collect();
@@ -93,54 +50,47 @@ impl NodeSeries {
     }
 }
 
-impl ClusterSeries {
-    /// The series of `metric`.
-    pub fn of(&self, metric: Metric) -> impl Iterator<Item = &SeriesLine> {
-        self.series.iter().filter(move |line| line.metric == metric)
+/// Merges the `answers` that arrived while this node `waited`.
+pub(crate) fn merge(
+    query: &SeriesQuery,
+    waited: RangeInclusive<u64>,
+    answers: Vec<(NodeName, Result<NodeSeries, Unanswered>)>,
+) -> ClusterSeries {
+    let layout = query.layout(*waited.start());
+    let gaps = || vec![f32::NAN; layout.points];
+    let add = |all: &mut [f32], values: &[Option<f32>], join: &dyn Fn(f32, f32) -> f32| {
+        for (all, value) in all.iter_mut().zip(values) {
+            *all = join(*all, value.unwrap_or(f32::NAN));
+        }
+    };
+    let mut seconds = gaps();
+    let mut series = BTreeMap::<Key, Vec<f32>>::new();
+    let (answers, missing) = answered(answers);
+    let mut changes = Vec::new();
+    let mut truncated = false;
+    for answer in answers {
+        add(&mut seconds, &answer.seconds, &f32::max);
+        for SeriesLine { metric, subject, part, values } in answer.series {
+            let all = series.entry(Key { metric, subject, part }).or_insert_with(gaps);
+            add(all, &values, &|a, b| combine(metric, a, b));
+        }
+        let offset_ms = clock_offset_ms(&waited, answer.now_ms);
+        let shift = |it: Change| Change { at_ms: on_own_clock(it.at_ms, offset_ms), ..it };
+        changes.extend(answer.changes.into_iter().map(shift));
+        truncated |= answer.is_truncated;
     }
-
-    /// Merges the `answers` that arrived while this node `waited`.
-    pub(crate) fn merge(
-        query: &SeriesQuery,
-        waited: RangeInclusive<u64>,
-        answers: Vec<(NodeName, Result<NodeSeries, Unanswered>)>,
-    ) -> Self {
-        let layout = query.layout(*waited.start());
-        let gaps = || vec![f32::NAN; layout.points];
-        let add = |all: &mut [f32], values: &[Option<f32>], combine: &dyn Fn(f32, f32) -> f32| {
-            for (all, value) in all.iter_mut().zip(values) {
-                *all = combine(*all, value.unwrap_or(f32::NAN));
-            }
-        };
-        let mut seconds = gaps();
-        let mut series = BTreeMap::<Key, Vec<f32>>::new();
-        let (answers, missing) = answered(answers);
-        let mut changes = Vec::new();
-        let mut truncated = false;
-        for answer in answers {
-            add(&mut seconds, &answer.seconds, &f32::max);
-            for SeriesLine { metric, subject, part, values } in answer.series {
-                let all = series.entry(Key { metric, subject, part }).or_insert_with(gaps);
-                add(all, &values, &|a, b| metric.combine(a, b));
-            }
-            let offset_ms = clock_offset_ms(&waited, answer.now_ms);
-            let shift = |it: Change| Change { at_ms: on_own_clock(it.at_ms, offset_ms), ..it };
-            changes.extend(answer.changes.into_iter().map(shift));
-            truncated |= answer.is_truncated;
-        }
-        // A node stores no zeros for its counts.
-        for (_, values) in series.iter_mut().filter(|(key, _)| !key.metric.is_level()) {
-            let sampled = values.iter_mut().zip(&seconds).filter(|(_, time)| !time.is_nan());
-            sampled.for_each(|(value, _)| *value = value.max(0.0));
-        }
-        Self {
-            start_ms: query.start_ms(*waited.start()),
-            point_ms: layout.steps_per_point as u64 * layout.resolution.step_ms,
-            seconds: known(&seconds),
-            series: series.into_iter().map(SeriesLine::new).collect(),
-            changes: changes::merge(changes),
-            missing,
-            truncated,
-        }
+    // A node stores no zeros for its counts.
+    for (_, values) in series.iter_mut().filter(|(key, _)| !key.metric.is_level()) {
+        let sampled = values.iter_mut().zip(&seconds).filter(|(_, time)| !time.is_nan());
+        sampled.for_each(|(value, _)| *value = value.max(0.0));
+    }
+    ClusterSeries {
+        start_ms: query.start_ms(*waited.start()),
+        point_ms: layout.steps_per_point as u64 * layout.resolution.step_ms,
+        seconds: known(&seconds),
+        series: series.into_iter().map(line_of).collect(),
+        changes: changes::merge(changes),
+        missing,
+        truncated,
     }
 }

@@ -1,9 +1,12 @@
+//! Selects series of the recent past, and lays out their points.
+
 use std::collections::BTreeSet;
 
+use catga_operator_api::monitoring::Metric;
 use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-use super::metric::{Key, Metric};
+use super::metric::Key;
 use super::store::{COARSE, FINE, Resolution};
 
 /// The time that a node needs to sample a step after its end.

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::metric::{Key, Metric};
+use catga_operator_api::monitoring::{Metric, NodeReport};
+
+use super::metric::Key;
 use crate::answers::clip;
 use crate::metrics_text::{Sample, samples};
-use crate::nodes::{NodeReport, SAGA_STATES};
+use crate::nodes::report::SAGA_STATES;
 
 /// The upper bound of the first latency bucket, in seconds. Each further one doubles it.
 const FIRST_BUCKET: f64 = 50e-6;

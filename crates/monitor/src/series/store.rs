@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use catga_operator_api::monitoring::Metric;
 use serde::{Deserialize, Serialize};
 
 use super::SeriesQuery;
-use super::metric::{Key, Metric, sum};
+use super::metric::{Key, combine, sum};
 use super::query::Layout;
 
 /// The most series of a node. With [`SLOTS`] values each, they take 5.2 MB.
@@ -115,7 +116,7 @@ impl Store {
                 let metric = key.metric;
                 let slots = self.series.entry(key).or_insert_with(empty);
                 for slot in newest {
-                    slots[slot] = metric.combine(slots[slot], value);
+                    slots[slot] = combine(metric, slots[slot], value);
                 }
             } else if self.dropped_ms.insert(key.metric, at_ms).is_none() {
                 tracing::warn!(metric = ?key.metric, limit = SERIES_MAX, "this node has too many series; its charts lack the further ones");
@@ -182,9 +183,9 @@ impl Store {
             (age < resolution.steps as u64).then(|| resolution.slot(head, age as usize))
         };
         let slots: Vec<_> = (0..points * steps_per_point).rev().map(slot_of).collect();
-        let condense = |values: &Slots, combine: &dyn Fn(f32, f32) -> f32| -> Vec<f32> {
+        let condense = |values: &Slots, join: &dyn Fn(f32, f32) -> f32| -> Vec<f32> {
             let point = |slots: &[Option<usize>]| {
-                slots.iter().flatten().map(|slot| values[*slot]).fold(f32::NAN, combine)
+                slots.iter().flatten().map(|slot| values[*slot]).fold(f32::NAN, join)
             };
             slots.chunks(steps_per_point).map(point).collect()
         };
@@ -197,7 +198,7 @@ impl Store {
             }
         }
         let series = sums.into_iter().filter_map(|(key, values)| {
-            let values = condense(&values, &|a, b| key.metric.combine(a, b));
+            let values = condense(&values, &|a, b| combine(key.metric, a, b));
             values.iter().any(|value| !value.is_nan()).then_some((key, values))
         });
         (condense(&self.seconds, &sum), series.collect())
