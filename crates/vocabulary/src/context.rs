@@ -18,6 +18,7 @@ pub use self::call_site::{CallSite, CallSiteScope};
 pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
 pub use self::handler_scope::HandlerScope;
+pub(crate) use self::handler_scope::NOTES;
 pub use self::job::JobHandle;
 pub use self::tx_reads::{
     EnteredLink, NotedRead, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId,

@@ -39,7 +39,7 @@ impl State {
 
     /// Makes this state current, and returns the former one.
     #[inline]
-    fn enter(self) -> Self {
+    pub(super) fn enter(self) -> Self {
         NOTES.with(|notes| notes.site.replace(self))
     }
 }

@@ -2,19 +2,18 @@
 //!
 //! It is a thread-local value that is set for the time of each poll, so it needs no runtime.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 use std::time::Duration;
 
+use super::NOTES;
 use crate::{Context, JobHandle};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Inherited>>> = const { RefCell::new(None) };
-    /// True while `CURRENT` has a value. It has no destructor, so a call without a context only reads one byte.
-    static IS_SET: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Returns the time until a deadline. This crate has no clock.
@@ -120,7 +119,7 @@ impl CurrentCall {
     /// True while this thread polls the handler of a call that has a context.
     #[inline]
     pub fn is_set() -> bool {
-        IS_SET.get()
+        NOTES.with(|notes| notes.has_call.get())
     }
 
     /// Runs `work` as a part of this call.
@@ -142,7 +141,7 @@ impl CurrentCall {
     fn swap(&mut self) {
         CURRENT.with_borrow_mut(|current| {
             std::mem::swap(current, &mut self.0);
-            IS_SET.set(current.is_some());
+            NOTES.with(|notes| notes.has_call.set(current.is_some()));
         });
     }
 }

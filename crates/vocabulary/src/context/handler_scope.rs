@@ -1,36 +1,58 @@
-//! The scope around a handler with a [`Tx`](crate::Tx), and what a thread notes about the code that it polls.
+//! The one scope in which a handler with a [`Tx`](crate::Tx) is polled, and what a thread notes about the code that it
+//! polls.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::Poll;
 
 use super::call_site::State;
+use super::tx_reads::Collection;
 use crate::dispatch::panicked;
-use crate::{Answer, CallSite, TxReads, panic_message};
+use crate::{Answer, CallSite, CurrentCall, TxReads, panic_message};
 
 thread_local! {
-    pub(super) static NOTES: Notes = const {
+    pub(crate) static NOTES: Notes = const {
         Notes {
             site: Cell::new(State::at(CallSite::Other)),
+            has_call: Cell::new(false),
+            collection: Cell::new(Collection::Off),
+            staged: Cell::new(0),
             views: Cell::new(0),
+            side_effects: Cell::new(0),
         }
     };
 }
 
 /// What is known about the future that this thread polls.
-pub(super) struct Notes {
+///
+/// No field has a destructor, which would add a check to each access. So the context of the call and the list of reads
+/// have thread-locals of their own, which a handler without a context or reads never touches.
+pub(crate) struct Notes {
     pub(super) site: Cell<State>,
+    /// True while there is a [`CurrentCall`].
+    pub(super) has_call: Cell<bool>,
+    pub(super) collection: Cell<Collection>,
+    /// How many events the handler has staged so far. It has no meaning while `collection` is `Off`.
+    pub(super) staged: Cell<usize>,
     /// The views that it has read.
     pub(super) views: Cell<u64>,
+    /// Counts all possible side effects on this thread. A handler's share is the change during its polls.
+    pub(crate) side_effects: Cell<i32>,
 }
 
-/// What one run of a handler has done outside of its [`Tx`](crate::Tx).
+/// The scope of one run of a handler: its call, its site, and its reads outside of its [`Tx`](crate::Tx).
 #[derive(Debug, Default)]
 pub struct HandlerScope {
+    call: CurrentCall,
     reads: TxReads,
 }
 
 impl HandlerScope {
+    /// Lets the handler choose a tenant, which ends with this run.
+    pub fn allow_tenant(&mut self) {
+        self.call = CurrentCall::nested();
+    }
+
     /// Polls the handler of `command` at the site [`Transaction`](CallSite::Transaction). A panic is its answer.
     #[inline]
     pub fn poll<R, E>(
@@ -38,10 +60,10 @@ impl HandlerScope {
         command: &str,
         poll: impl FnOnce() -> Poll<Answer<R, E>>,
     ) -> Poll<Answer<R, E>> {
-        let polled = NOTES.with(|notes| {
-            let site = notes.site.replace(State::at(CallSite::Transaction));
+        let polled = self.call.enter(|| {
+            let outer_site = State::at(CallSite::Transaction).enter();
             let polled = self.reads.collect(|| catch_unwind(AssertUnwindSafe(poll)));
-            notes.site.set(site);
+            outer_site.enter();
             polled
         });
         polled.unwrap_or_else(|panic| {

@@ -3,28 +3,26 @@
 
 mod link;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::mem::take;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 pub use self::link::{EnteredLink, TaskReads, TxLink};
+use super::NOTES;
 use crate::{Condition, Offset, ViewSet};
 
 /// A read is compared with this many earlier ones, so that a loop over a few views takes no memory.
 const COMPARED: usize = 8;
 
 thread_local! {
-    /// It has no destructor, so a handler without reads never touches `READS`.
-    static STATE: Cell<State> = const { Cell::new(State::Off) };
-    /// The reads of the current poll. Empty unless the state is `Filled`.
+    /// The reads of the current poll. Empty unless the collection is `Filled`.
     static READS: RefCell<Vec<NotedRead>> = const { RefCell::new(Vec::new()) };
-    /// How many events the handler has staged so far. It has no meaning in the state `Off`.
-    static STAGED: Cell<usize> = const { Cell::new(0) };
 }
 
+/// Whether this thread collects reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+pub(super) enum Collection {
     /// This thread polls no handler with a `Tx`.
     Off,
     Empty,
@@ -91,8 +89,8 @@ impl TxRead {
         if !TxReads::are_collected() {
             return;
         }
-        STATE.set(State::Filled);
-        let noted = NotedRead { read: self, staged: STAGED.get() };
+        Collection::Filled.enter();
+        let noted = NotedRead { read: self, staged: staged_events() };
         READS.with_borrow_mut(|reads| noted.add_to(reads));
     }
 
@@ -138,7 +136,7 @@ impl TxReads {
     /// True while this thread polls a handler or a subscriber with a `Tx`.
     #[inline]
     pub fn are_collected() -> bool {
-        STATE.get() != State::Off
+        NOTES.with(|notes| notes.collection.get()) != Collection::Off
     }
 
     /// Polls `future`. Its output comes with its reads.
@@ -149,7 +147,7 @@ impl TxReads {
     /// Notes that the transaction of the current handler now has `events` events.
     #[inline]
     pub(crate) fn note_staged(events: usize) {
-        STAGED.set(events);
+        replace_staged(events);
     }
 
     /// The reads, in the order of their [`staged`](NotedRead::staged).
@@ -171,12 +169,29 @@ impl TxReads {
     /// Adds the reads of `poll`. An outer handler does not get them, since they guard this transaction.
     #[inline]
     pub(super) fn collect<T>(&mut self, poll: impl FnOnce() -> T) -> T {
-        let outer = STATE.replace(State::Empty);
-        let of_outer = if outer == State::Filled { take_reads() } else { Vec::new() };
-        let staged_by_outer = STAGED.replace(self.staged);
+        let outer = Collection::Empty.enter();
+        let of_outer = if outer == Collection::Filled { take_reads() } else { Vec::new() };
+        let staged_by_outer = replace_staged(self.staged);
         let _collecting = Collecting { into: self, outer, of_outer, staged_by_outer };
         poll()
     }
+}
+
+impl Collection {
+    /// Makes this state current, and returns the former one.
+    #[inline]
+    fn enter(self) -> Self {
+        NOTES.with(|notes| notes.collection.replace(self))
+    }
+}
+
+fn staged_events() -> usize {
+    NOTES.with(|notes| notes.staged.get())
+}
+
+#[inline]
+fn replace_staged(events: usize) -> usize {
+    NOTES.with(|notes| notes.staged.replace(events))
 }
 
 #[cold]
@@ -187,7 +202,7 @@ fn take_reads() -> Vec<NotedRead> {
 /// Ends one poll, also after a panic.
 struct Collecting<'a> {
     into: &'a mut TxReads,
-    outer: State,
+    outer: Collection,
     /// What the outer handler has read in its current poll.
     of_outer: Vec<NotedRead>,
     staged_by_outer: usize,
@@ -204,8 +219,8 @@ impl Collecting<'_> {
 impl Drop for Collecting<'_> {
     #[inline]
     fn drop(&mut self) {
-        self.into.staged = STAGED.replace(self.staged_by_outer);
-        if STATE.replace(self.outer) == State::Filled || self.outer == State::Filled {
+        self.into.staged = replace_staged(self.staged_by_outer);
+        if self.outer.enter() == Collection::Filled || self.outer == Collection::Filled {
             self.move_reads();
         }
     }

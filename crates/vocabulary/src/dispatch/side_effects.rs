@@ -1,23 +1,23 @@
 //! Tracks the side effects of a command or a request, so that a later failure does not report "not executed".
 
 use std::any::TypeId;
-use std::cell::Cell;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use crate::context::NOTES;
 use crate::{Answer, CommandKind, Failure, Fault, FaultCode, Outcome, Request};
 
-thread_local! {
-    /// Counts the possible side effects on this thread. A handler's share is the change during its polls.
-    static COUNT: Cell<i32> = const { Cell::new(0) };
+#[inline]
+fn counted() -> i32 {
+    NOTES.with(|notes| notes.side_effects.get())
 }
 
 /// Adds to the side effects of the current handler. An effect counts from its start, since dropping its future may
 /// not cancel it, and is subtracted once it is known not to have happened.
 #[inline]
 pub fn count_side_effects(change: i32) {
-    COUNT.set(COUNT.get().wrapping_add(change));
+    NOTES.with(|notes| notes.side_effects.update(|count| count.wrapping_add(change)));
 }
 
 #[inline]
@@ -63,9 +63,9 @@ impl<F: Future> Future for SideEffects<F> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let before = COUNT.get();
+        let before = counted();
         let polled = this.future.poll(cx);
-        *this.effects = this.effects.wrapping_add(COUNT.get().wrapping_sub(before));
+        *this.effects = this.effects.wrapping_add(counted().wrapping_sub(before));
         polled.map(|output| (output, *this.effects))
     }
 }
@@ -97,9 +97,9 @@ impl<F: Future<Output = Answer<M::Reply, M::Error>>, M: Request> Future for Trac
         if !is_command::<M>() {
             return this.future.poll(cx);
         }
-        let before = COUNT.get();
+        let before = counted();
         let mut polled = this.future.poll(cx);
-        *this.effects = this.effects.wrapping_add(COUNT.get().wrapping_sub(before));
+        *this.effects = this.effects.wrapping_add(counted().wrapping_sub(before));
         if *this.effects != 0
             && let Poll::Ready(Err(Failure::Fault(fault))) = &mut polled
         {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
-use catga_vocabulary::{Condition, CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
+use catga_vocabulary::{Condition, Fault, HandlerScope, Offset, Slot, Source, Tx};
 use smallvec::SmallVec;
 
 use self::author::{CommandAuthor, Unproposed};
@@ -143,14 +143,15 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let scope = &mut self.scope;
         let mut slot = pin!(Slot::new());
         let node = &*path.commands.node;
-        let may_get_tenant = node.has_tenants() && context.tenant.is_none();
-        let mut current = if may_get_tenant { CurrentCall::nested() } else { CurrentCall::NONE };
+        if node.has_tenants() && context.tenant.is_none() {
+            scope.allow_tenant();
+        }
         let handled = poll_fn(move |cx| {
             let poll = || match unstarted.take() {
                 Some((typed, tx)) => typed.start(context, tx, slot.as_mut(), cx),
                 None => slot.as_mut().poll(cx).expect("a pending handler is in its slot"),
             };
-            current.enter(|| scope.poll(path.name, poll))
+            scope.poll(path.name, poll)
         });
         let handled = node.supervisor.profiler.timed("command", path.name, handled);
         node.deadlines.by(until, handled).await.map_err(|_| too_late())

@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::{COMPARED, NotedRead, READS, STAGED, STATE, State, TxRead, TxReads, take_reads};
+use super::{COMPARED, Collection, NotedRead, READS, TxRead, TxReads, staged_events, take_reads};
 
 /// Refers to the run of a handler with a `Tx` within which it was cloned. It has no effect once that run has ended.
 #[derive(Debug)]
@@ -50,7 +50,9 @@ impl TxLink {
     fn of_current_run() -> Self {
         let known = READS.with_borrow(|reads| {
             reads.iter().rev().take(COMPARED).find_map(|noted| match &noted.read {
-                TxRead::OfTasks(of_tasks) if noted.staged == STAGED.get() => Some(of_tasks.clone()),
+                TxRead::OfTasks(of_tasks) if noted.staged == staged_events() => {
+                    Some(of_tasks.clone())
+                }
                 _ => None,
             })
         });
@@ -110,8 +112,8 @@ impl EnteredLink {
             return None;
         }
         let of_tasks = TaskReads(run.upgrade()?);
-        STATE.set(State::Empty);
-        STAGED.set(0);
+        Collection::Empty.enter();
+        TxReads::note_staged(0);
         Some(Self(of_tasks))
     }
 }
@@ -119,7 +121,7 @@ impl EnteredLink {
 impl Drop for EnteredLink {
     #[cold]
     fn drop(&mut self) {
-        STATE.set(State::Off);
+        Collection::Off.enter();
         let Self(TaskReads(of_tasks)) = self;
         let mut of_tasks = of_tasks.lock();
         for read in take_reads() {
