@@ -106,7 +106,7 @@ pub(crate) struct Commands {
     pub(crate) committer: Arc<Committer>,
     pub(crate) indexes: Arc<Indexes>,
     pub(crate) streams: Arc<Streams>,
-    /// Holds back the events that a node of an older release could not read.
+    /// Blocks the events that a node of an older release could not read.
     pub(crate) gate: Arc<ReleaseGate>,
     pub(crate) pauses: PauseGate,
     pub(crate) command_tables: CommandTables,

@@ -16,15 +16,15 @@
 //!   its oldest attempt.
 //! - [`suspects`] finds an item that crashes the process after every start.
 //! - [`streaks`] finds a job or a step that never succeeds.
-//! - [`hold`] lets an operator start a node without its work items.
+//! - [`safe_mode`] lets an operator start a node without its work items.
 //! - [`metrics`] exports how long each piece of work has not advanced, and the number of findings.
 
 mod ages;
 mod attempt;
-mod hold;
 mod kind;
 mod metrics;
 mod progress;
+mod safe_mode;
 mod streaks;
 mod suspects;
 #[cfg(test)]
@@ -40,7 +40,7 @@ use catga_host::{Backoff, Host};
 use parking_lot::Mutex;
 
 pub(crate) use self::attempt::{Attempt, Interrupted};
-pub(crate) use self::hold::is_hold_requested;
+pub(crate) use self::safe_mode::is_safe_mode_requested;
 pub(crate) use self::kind::WorkKind;
 pub(crate) use self::metrics::WorkMetrics;
 use self::streaks::Streaks;
@@ -64,7 +64,7 @@ pub(crate) struct Supervisor {
     /// `limits.stall_wait`: work has stalled once it has been due for this long without advancing.
     stall_wait: Duration,
     /// True if an operator has started the node with its work items on [`hold`].
-    is_held: bool,
+    is_in_safe_mode: bool,
     suspects: Suspects,
     /// Each piece of work by its kind and name. The references are weak, so dropped work is not reported as stalled. An
     /// owner drops its work when the work moves to another node, for example.
@@ -78,7 +78,7 @@ impl Supervisor {
         host: Arc<dyn Host>,
         data_dir: Option<&Path>,
         stall_wait: Duration,
-        is_held: bool,
+        is_in_safe_mode: bool,
         profiler: Arc<Profiler>,
     ) -> Arc<Self> {
         let suspects = Suspects::open(host.files(), data_dir);
@@ -87,7 +87,7 @@ impl Supervisor {
             profiler,
             host,
             stall_wait,
-            is_held,
+            is_in_safe_mode,
             suspects,
             works: Mutex::default(),
         })
@@ -104,15 +104,15 @@ impl Supervisor {
     }
 
     /// True if the work items are on hold, so that none of them begins an attempt in this process.
-    pub(crate) fn is_held(&self) -> bool {
-        self.is_held
+    pub(crate) fn is_in_safe_mode(&self) -> bool {
+        self.is_in_safe_mode
     }
 
     /// The findings about work items on hold, and about work that fails or has stalled.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut found = Vec::new();
-        if self.is_held {
-            found.push(hold::finding());
+        if self.is_in_safe_mode {
+            found.push(safe_mode::finding());
         }
         for work in &self.all() {
             found.extend(work.finding());

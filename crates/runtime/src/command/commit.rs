@@ -30,7 +30,7 @@ use crate::command::admission::{AdmittedCommand, key_retention_ms, without_conte
 use crate::command::faults::{in_doubt, too_late};
 use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
-use crate::command::read_models::Holds;
+use crate::command::read_models::Shields;
 use crate::command::releases::Releases;
 
 /// If the call is a job or a step of another application, makes `effect` name that work item and its caller.
@@ -58,7 +58,7 @@ pub(crate) struct Committer {
     forwarder: Arc<Forwarder>,
     releases: Arc<Releases>,
     /// An effect with events waits for these before it is proposed.
-    pub(crate) holds: Arc<Holds>,
+    pub(crate) shields: Arc<Shields>,
     /// True if the program has root keys for personal data, so that its commands may contain such data.
     has_personal_data: bool,
     /// The sequence number for the next [`AttemptId`] of this node.
@@ -73,9 +73,9 @@ impl Committer {
         releases: Arc<Releases>,
         has_personal_data: bool,
     ) -> Self {
-        let holds = Arc::new(Holds::new(Arc::clone(&node)));
+        let shields = Arc::new(Shields::new(Arc::clone(&node)));
         let attempts = AtomicU64::new(0);
-        Self { node, ids, forwarder, releases, holds, has_personal_data, attempts }
+        Self { node, ids, forwarder, releases, shields, has_personal_data, attempts }
     }
 
     /// Makes the effect of `command` valid only in the current term, in which this node must be the leader.

@@ -5,9 +5,9 @@
 //! needs no handler at all, such as the opening of a session.
 //!
 //! [`reservations`] assigns a stream to one follower if the effects of several followers conflict on it.
-//! [`peer_holds`] makes room for a handler whose guard has failed on a follower.
+//! [`peer_shields`] makes room for a handler whose guard has failed on a follower.
 
-mod peer_holds;
+mod peer_shields;
 mod reservations;
 
 use std::collections::HashSet;
@@ -19,7 +19,7 @@ use catga_engine::{Effect, Verdict};
 use catga_journal::{Committed, RecordedOutcome};
 use catga_vocabulary::{NodeName, Offset, StreamName};
 
-use self::peer_holds::PeerHolds;
+use self::peer_shields::PeerShields;
 use self::reservations::Reservations;
 use crate::command::Commands;
 use crate::command::forward::{
@@ -32,7 +32,7 @@ use crate::command::streams::queues::{EffectDecision, StreamPermit};
 pub(crate) struct PeerEffects {
     commands: Arc<Commands>,
     reservations: Reservations,
-    holds: PeerHolds,
+    shields: PeerShields,
 }
 
 /// A stream to which an effect appends events under a condition. Commands on such a stream can conflict.
@@ -44,7 +44,7 @@ struct CheckedStream {
 
 impl PeerEffects {
     pub(crate) fn new(commands: Arc<Commands>) -> Self {
-        Self { commands, reservations: Reservations::default(), holds: PeerHolds::default() }
+        Self { commands, reservations: Reservations::default(), shields: PeerShields::default() }
     }
 
     /// Commits the effect of the balanced follower `from`, and responds with the verdict.
@@ -64,10 +64,10 @@ impl PeerEffects {
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
 
-        let guarded = self.holds.take(from, &effect);
-        let own_hold = guarded.as_ref().and_then(|guarded| guarded.hold());
-        if let Some(held) = commands.committer.holds.wait(&effect.events, own_hold, call.until) {
-            held.await;
+        let guarded = self.shields.take(from, &effect);
+        let own_shield = guarded.as_ref().and_then(|guarded| guarded.shield());
+        if let Some(delay) = commands.committer.shields.wait(&effect.events, own_shield, call.until) {
+            delay.await;
         }
 
         // Before it ran the handler, the follower caught up with the leader of `term`. Refuse the effect if the term
@@ -117,7 +117,7 @@ impl PeerEffects {
             && matches!(committed.verdict, Verdict::Conflict { .. })
             && queue_at.is_none()
         {
-            self.holds.keep(*guarded, &commands.committer.holds);
+            self.shields.keep(*guarded, &commands.committer.shields);
         }
         ForwardResponse::Ordered(OrderVerdict { committed, queue_at })
     }

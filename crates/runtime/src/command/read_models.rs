@@ -14,13 +14,13 @@
 //! - [`guard`] turns the reads of a handler into conditions.
 //! - [`own_events`] refuses a read that lacks an event of its own transaction.
 //! - [`turn`] queues the handlers whose guards have failed.
-//! - [`holds`] delays the effects that would make such a handler fail again.
+//! - [`shields`] delays the effects that would make such a handler fail again.
 
 mod all_views;
 mod catching_up;
 mod declared_events;
 mod guard;
-mod holds;
+mod shields;
 mod list_tags;
 mod own_events;
 mod reach;
@@ -37,7 +37,7 @@ pub(crate) use self::declared_events::DeclaredEvents;
 pub(crate) use self::guard::{
     CONTENTION_REMEDY, Guards, check_required, incomplete_view, note_condition, note_stream,
 };
-pub(crate) use self::holds::{Hold, HoldNumber, Holds};
+pub(crate) use self::shields::{Shield, ShieldNumber, Shields};
 pub(crate) use self::reach::ViewReach;
 pub(crate) use self::turn::{Contest, Turn};
 use crate::base::race::yield_now;

@@ -3,27 +3,27 @@
 //!
 //! A schema is *changed* if it has a version above 1, or if its type declares a past schema (a former name or version
 //! that it can still read). Before the first event of a changed schema, the journal gets a *registration*: a record
-//! that names the schema. While a schema is *held back*, the node records no events of it.
+//! that names the schema. While a schema is *blocked*, the node records no events of it.
 //!
 //! Suppose that a release raises `order.placed` from version 2 to 3. On an upgraded node, version 3 has these states:
 //!
 //! | state | transition | next state |
 //! |---|---|---|
-//! | unregistered | a member cannot read the schema, and an older voter can lead in place of this node | held back |
-//! | held back | the last such member has stopped, or no older voter can lead | unregistered |
+//! | unregistered | a member cannot read the schema, and an older voter can lead in place of this node | blocked |
+//! | blocked | the last such member has stopped, or no older voter can lead | unregistered |
 //! | unregistered | this node is about to record an event of the schema | registered |
-//! | unregistered, held back | another node registers the schema | registered |
+//! | unregistered, blocked | another node registers the schema | registered |
 //!
 //! If a node finds a registration but cannot read that schema, the node is *outdated*: it runs no commands, views or
 //! work items.
 //!
-//! These modules hold events back:
+//! These modules block events:
 //!
 //! 1. [`schema`] describes the event types and the commands of a release.
 //! 2. [`registrations`] reads and writes the registrations.
 //! 3. [`survey`] asks the members for their releases, and transfers the leadership to an older node.
-//! 4. [`assessment`] decides from the members' answers which schemas are held back.
-//! 5. [`gate`] delays or rejects an effect with an event that is held back.
+//! 4. [`assessment`] decides from the members' answers which schemas are blocked.
+//! 5. [`gate`] delays or rejects an effect with an event that is blocked.
 //!
 //! The readers of an outdated node would silently skip a renamed event, so:
 //!
@@ -235,15 +235,15 @@ impl Releases {
         }
     }
 
-    /// Why this node should hand the leadership to another node: it is outdated, or holds a schema back. `None` if it
+    /// Why this node should hand the leadership to another node: it is outdated, or blocks a schema. `None` if it
     /// can lead.
     pub(crate) fn reason_to_yield(&self) -> Option<String> {
         if let Some(fault) = self.outdated() {
             return Some(fault.message().to_owned());
         }
         let assessment = self.assessment(self.node.journal.term())?;
-        let held = assessment.held.iter().find(|held| !self.is_registered(&held.schema))?;
-        Some(held.to_string())
+        let blocked = assessment.blocked.iter().find(|blocked| !self.is_registered(&blocked.schema))?;
+        Some(blocked.to_string())
     }
 
     /// The result of the last survey of the members; `None` unless that survey was made in `term`.

@@ -192,7 +192,7 @@ impl<'a> Letters<'a> {
 
     /// True if an operator has paused the work `name`, or this node holds its jobs.
     pub(super) fn is_held(self, kind: Pausable, name: &str) -> bool {
-        self.node.0.context.supervisor.is_held()
+        self.node.0.context.supervisor.is_in_safe_mode()
             || self.node.0.commands.pauses.is_held()
             || self.node.0.commands.pauses.is_paused(kind, name)
     }

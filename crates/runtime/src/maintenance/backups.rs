@@ -256,7 +256,7 @@ fn task_aborted() -> BackupError {
 /// A test copy is recognized by its held work items. They are held either by `CATGA_HOLD_JOBS`, or because no operator
 /// has run `resume` since the restore.
 async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
-    if commands.node.supervisor.is_held() || commands.pauses.is_held() {
+    if commands.node.supervisor.is_in_safe_mode() || commands.pauses.is_held() {
         return Ok(true);
     }
     awaits_first_resume(commands).await

@@ -171,7 +171,7 @@ fn inspect(
 pub(crate) async fn rehearse_at_start(scheduler: &Arc<Scheduler>) -> Option<Task> {
     // Skip the rehearsal under `CATGA_HOLD_JOBS`: such a process must run no code of its work items, not even in a
     // replay.
-    if scheduler.node.supervisor.is_held() {
+    if scheduler.node.supervisor.is_in_safe_mode() {
         return None;
     }
     let FailedRehearsal { findings, mut repeat_after } = rehearse_and_report(scheduler).await?;

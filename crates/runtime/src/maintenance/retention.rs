@@ -161,7 +161,7 @@ impl Retention {
             let mut progress = self.readers.progress(commands, due).await?;
             // Successive backups reuse one view copy for a while. Treat that copy as one more reader, which has read up
             // to `copy.after`: a restore must fold the events after that offset into the copy.
-            if let Some(copy) = turn.hold()
+            if let Some(copy) = turn.pin()
                 && copy.after.0 < progress.upto
                 && due.count <= BLOCKED_BY_COPIES_MAX
             {

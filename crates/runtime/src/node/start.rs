@@ -41,7 +41,7 @@ pub(super) struct Starting {
     pub(super) host: Arc<dyn Host>,
     pub(super) limits: Limits,
     /// True if an operator has set CATGA_HOLD_JOBS, so that no work item may begin an attempt in this process.
-    pub(super) is_held: bool,
+    pub(super) is_in_safe_mode: bool,
     /// True if the program has settings, an inbox or an export, so that a journal in memory may be a mistake.
     pub(super) is_service: bool,
     pub(super) durability: Durability,

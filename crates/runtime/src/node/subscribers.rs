@@ -26,13 +26,13 @@ impl Node {
     /// Resumes a paused subscriber. Returns false if no subscriber of that name is paused on this node, or if this node
     /// was started with CATGA_HOLD_JOBS.
     pub fn resume_subscriber(&self, name: &str) -> bool {
-        !self.0.context.supervisor.is_held() && self.0.subscriptions.resume(name)
+        !self.0.context.supervisor.is_in_safe_mode() && self.0.subscriptions.resume(name)
     }
 
     /// As [`resume_subscriber`](Self::resume_subscriber), but only if the subscriber is
     /// [paused at](SubscriberStatus::paused_at) `event`.
     pub fn resume_subscriber_at(&self, name: &str, event: HistoryCursor) -> bool {
-        !self.0.context.supervisor.is_held() && self.subscriber_admin().resume_at(name, event)
+        !self.0.context.supervisor.is_in_safe_mode() && self.subscriber_admin().resume_at(name, event)
     }
 
     /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if no subscriber

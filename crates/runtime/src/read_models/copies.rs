@@ -56,7 +56,7 @@ pub(crate) struct RetentionTurn<'a> {
 }
 
 /// Asks retention to keep some events for now, so that successive backups can go on reusing one copy of a view.
-pub(crate) struct CopyHold {
+pub(crate) struct CopyPin {
     /// The events after this offset must be kept, since a restore folds them into the copy.
     pub(crate) after: Offset,
     /// The view as messages name it, such as "table `sales`".
@@ -165,14 +165,14 @@ impl ViewCopies {
 }
 
 impl RetentionTurn<'_> {
-    /// Looks for copies that backups are reusing, and that releasing the due events would outdate. Returns the hold for
+    /// Looks for copies that backups are reusing, and that releasing the due events would outdate. Returns the pin for
     /// the copy with the lowest offset, or `None` if there is no such copy.
-    pub(crate) fn hold(&self) -> Option<CopyHold> {
-        let holds = self.sources.iter().filter_map(|source| {
-            let after = source.held_after()?;
-            Some(CopyHold { after, view: source.view.provenance().to_string() })
+    pub(crate) fn pin(&self) -> Option<CopyPin> {
+        let pins = self.sources.iter().filter_map(|source| {
+            let after = source.pinned_after()?;
+            Some(CopyPin { after, view: source.view.provenance().to_string() })
         });
-        holds.min_by_key(|hold| hold.after)
+        pins.min_by_key(|pin| pin.after)
     }
 
     /// Releases the due events up to `upto`, and ends the turn. From now on they may be forgotten at any time.

@@ -30,7 +30,7 @@
 //! | `transaction` | turns a batch into statements, and holds back the effects that fail |
 //! | `fence` | commits a transaction, unless another node that shares the database has committed first |
 //! | `notes` | reads and encodes what the database stores beside the rows |
-//! | `dead_letters`, `held_effect` | list the effects that are not in the rows: failed ones, and those behind them |
+//! | `dead_letters`, `unwritten_effect` | list the effects that are not in the rows: failed ones, and those behind them |
 //! | `requests`, `operators` | let operators retry or discard a dead letter |
 //! | `stop` | classifies failures, and stops and restarts a table |
 //! | `queries` | runs queries on blocking threads |
@@ -52,7 +52,7 @@ mod fence;
 mod fold_runner;
 #[cfg(test)]
 mod fuzz;
-mod held_effect;
+mod unwritten_effect;
 mod inspection;
 mod lag_limit;
 mod notes;

@@ -75,7 +75,7 @@ impl ScheduledSagas {
         // them. The leader's release may have fixed the code, and they should then not be reported as blocked.
         if counts.is_first
             && scheduler.commands.balancer.owns(Workload::Sagas)
-            && !scheduler.node.supervisor.is_held()
+            && !scheduler.node.supervisor.is_in_safe_mode()
         {
             retry_blocked_by_code(scheduler).await?;
         }

@@ -68,7 +68,7 @@ impl Scheduler {
     /// True if some work items are held until an operator lets them run. Also true if this node cannot tell, because it
     /// does not lead or has not counted the items yet.
     pub(crate) fn may_hold_work(&self) -> bool {
-        self.node.supervisor.is_held() || !self.holds_no_work.load(Ordering::Acquire)
+        self.node.supervisor.is_in_safe_mode() || !self.holds_no_work.load(Ordering::Acquire)
     }
 
     /// Ends the hold.

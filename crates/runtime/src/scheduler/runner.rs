@@ -55,7 +55,7 @@ impl Runner {
     /// none.
     pub(super) fn is_owned(&self) -> bool {
         let commands = &self.scheduler.commands;
-        !commands.node.supervisor.is_held()
+        !commands.node.supervisor.is_in_safe_mode()
             && self.queue.workload.is_none_or(|workload| commands.balancer.owns(workload))
     }
 

@@ -100,7 +100,7 @@ pub(super) async fn run(scheduler: &Scheduler, runners: &[Arc<Runner>]) -> Resul
             runner.scheduled.count(&mut counts).await?;
         }
         counts.publish(scheduler);
-        let is_held = scheduler.node.supervisor.is_held() || counts.has_held_work();
+        let is_held = scheduler.node.supervisor.is_in_safe_mode() || counts.has_held_work();
         HeldTime::record(commands, is_held).await?;
 
         // Wait for a change, and then for the rest of the pause.

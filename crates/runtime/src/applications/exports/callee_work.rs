@@ -174,7 +174,7 @@ impl<'a> CalleeWork<'a> {
                 of_shard::answer(&self.node.scheduling.scheduler, name, payload, self.headers);
             return Box::pin(answer).await;
         }
-        if handler.is_supervised() && node.supervisor.is_held() {
+        if handler.is_supervised() && node.supervisor.is_in_safe_mode() {
             let message = "the callee holds its jobs (`CATGA_HOLD_JOBS`)";
             return Err(Fault::new(FaultCode::DependencyUnavailable, message));
         }

@@ -96,7 +96,7 @@ impl Work {
         suspicion: Option<Suspicion>,
     ) -> Result<(Attempt, impl Future<Output = ()> + Send), Interrupted> {
         let supervisor = &*self.0.supervisor;
-        if self.is_held() {
+        if self.is_in_safe_mode() {
             // Wait forever: work items stay on hold until the process ends.
             std::future::pending::<()>().await;
         }

@@ -69,8 +69,8 @@ impl Committer {
         call: &mut AdmittedCommand<'_>,
         effect: Effect,
     ) -> Result<Offset, Fault> {
-        if let Some(held) = self.holds.wait(&effect.events, None, call.until) {
-            held.await;
+        if let Some(delay) = self.shields.wait(&effect.events, None, call.until) {
+            delay.await;
         }
         let id = effect.id;
         let key = effect.key.clone();

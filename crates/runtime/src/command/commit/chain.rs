@@ -22,9 +22,9 @@ impl Committer {
         &self,
         effects: Vec<InternalEffect<'_>>,
     ) -> Result<bool, Fault> {
-        let held = effects.iter().find_map(|it| self.holds.wait(&it.events, None, Duration::MAX));
-        if let Some(held) = held {
-            held.await;
+        let delay = effects.iter().find_map(|effect| self.shields.wait(&effect.events, None, Duration::MAX));
+        if let Some(delay) = delay {
+            delay.await;
         }
         self.ids.check_session()?;
 

@@ -30,7 +30,7 @@ use crate::command::faults::{invalid_effect, too_late};
 use crate::command::read_models::{Contest, Guards};
 use crate::command::streams::queues::EffectDecision;
 
-/// A command without guards takes a turn if a hold has delayed it, and it has had this many conflicts before. An
+/// A command without guards takes a turn if a shield has delayed it, and it has had this many conflicts before. An
 /// earlier turn would delay the next command on a hot stream, which would then take a turn too.
 const CONFLICTS_BEFORE_TURN: u32 = 3;
 
@@ -47,8 +47,8 @@ pub(super) struct CommandAttempt<'r, 'a> {
     subjects: SmallVec<Subject, 1>,
     /// `None` if the handler has read nothing outside of its `Tx`.
     guards: Option<Arc<Guards>>,
-    /// True if the hold of another handler has delayed the effect.
-    was_held: bool,
+    /// True if the shield of another handler has delayed the effect.
+    was_delayed: bool,
     /// The conditions of the transaction. They are kept only if the command [may need a turn](Self::may_need_turn).
     conditions: Vec<Condition>,
 }
@@ -73,7 +73,7 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
             scope: HandlerScope::default(),
             subjects: SmallVec::new(),
             guards: None,
-            was_held: false,
+            was_delayed: false,
             conditions: Vec::new(),
             run,
             reader,
@@ -84,8 +84,8 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
     pub(super) async fn execute(&mut self) -> Result<Execution, Unanswered> {
         let mut tx = self.transaction();
         let answer = self.handle(&mut tx).await?;
-        if self.run.path.commands.committer.holds.is_any() && answer.is_ok() {
-            Box::pin(self.wait_for_holds(&tx)).await;
+        if self.run.path.commands.committer.shields.is_any() && answer.is_ok() {
+            Box::pin(self.wait_for_shields(&tx)).await;
         }
 
         let Proposed { pending, decision } = match self.propose(tx, &answer).await {
@@ -158,15 +158,15 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
     }
 
     /// Waits for the handlers in their turns whose conditions the events of `tx` would break.
-    async fn wait_for_holds(&mut self, tx: &Tx) {
+    async fn wait_for_shields(&mut self, tx: &Tx) {
         let path = self.run.path;
-        let holds = &path.commands.committer.holds;
-        let own_hold = self.reader.hold;
+        let shields = &path.commands.committer.shields;
+        let own_shield = self.reader.shield;
         let until = self.run.call.until;
-        if let Some(held) = tx.with_staged(|staged| holds.wait(&staged.events, own_hold, until)) {
-            self.was_held = true;
+        if let Some(delay) = tx.with_staged(|staged| shields.wait(&staged.events, own_shield, until)) {
+            self.was_delayed = true;
             self.reader.announce_wait();
-            held.await;
+            delay.await;
         }
     }
 
@@ -229,7 +229,7 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
 
     /// False if no conflict makes the command take a turn, so that its conditions need not be kept.
     fn may_need_turn(&self) -> bool {
-        self.guards.is_some() || self.was_held || self.reader.hold.is_some()
+        self.guards.is_some() || self.was_delayed || self.reader.shield.is_some()
     }
 
     /// True if the command runs again in a [turn](crate::command::read_models::Turn), after its condition at `index` has
@@ -238,8 +238,8 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let added = self.guards.as_ref().map_or(0..0, |guards| guards.added.clone());
         // The handlers in their turns could otherwise come first in each run.
         let is_overtaken =
-            self.was_held && (!added.is_empty() || self.conflicts >= CONFLICTS_BEFORE_TURN);
-        added.contains(&index) || is_overtaken || self.reader.hold.is_some()
+            self.was_delayed && (!added.is_empty() || self.conflicts >= CONFLICTS_BEFORE_TURN);
+        added.contains(&index) || is_overtaken || self.reader.shield.is_some()
     }
 
     fn conflict(&self, conflict: Conflict) -> Unanswered {

@@ -25,7 +25,7 @@ use super::conflict::Conflict;
 use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::OnConflict;
-use crate::command::read_models::{HoldNumber, Turn};
+use crate::command::read_models::{ShieldNumber, Turn};
 use crate::command::streams::Streams;
 use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::command::streams::tag_turn::TagTurn;
@@ -43,8 +43,8 @@ pub(super) struct StreamReader {
     /// True if the attempt takes permits on this node. It takes none on a follower that would pass the command to the
     /// leader's queue after a conflict, and none in a [`Turn`].
     queues_up: bool,
-    /// The hold of the command's turn, if it has one.
-    pub(super) hold: Option<HoldNumber>,
+    /// The shield of the command's turn, if it has one.
+    pub(super) shield: Option<ShieldNumber>,
     used: Mutex<UsedStreams>,
 }
 
@@ -70,7 +70,7 @@ impl StreamReader {
             // id, but the leader replaces the attempt id of every effect that a follower sends.
             may_run_ahead: on_conflict.is_none(),
             queues_up: on_conflict != Some(OnConflict::ToLeader),
-            hold: None,
+            shield: None,
             used: Mutex::default(),
         }
     }
@@ -91,9 +91,9 @@ impl StreamReader {
                 Some(kept) => kept.renew(contest),
                 None => *turn = Some(Box::new(Turn::wait(commands, contest, until).await)),
             }
-            let hold = turn.as_deref().map(Turn::hold);
+            let shield = turn.as_deref().map(Turn::shield);
             let used = Mutex::default();
-            return Self { streams, until, may_run_ahead: false, queues_up: false, hold, used };
+            return Self { streams, until, may_run_ahead: false, queues_up: false, shield, used };
         }
 
         // A command in its turn must not wait for a stream, whose next command may wait for that turn.
@@ -105,7 +105,7 @@ impl StreamReader {
         }
         used.permits.extend(streams.wait_for_stream(conflict.stream.as_ref(), until).await);
         let used = Mutex::new(used);
-        Self { streams, until, may_run_ahead: false, queues_up: true, hold: None, used }
+        Self { streams, until, may_run_ahead: false, queues_up: true, shield: None, used }
     }
 
     /// Checks whether a first attempt would overtake the commands that take turns at a tag. If so, returns the index of

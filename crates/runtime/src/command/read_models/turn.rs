@@ -1,22 +1,22 @@
 //! Lets the handlers whose guards have failed take turns, so that each of them commits after a few runs.
 //!
 //! For example, 64 commands count the bookings in one projection, and each adds a booking. One commits, and the others
-//! queue at that projection. Each then runs with a [hold](super::holds) on its conditions. Effects that were proposed
-//! before the hold can still make that run fail, so the handler keeps its turn until it has an answer.
+//! queue at that projection. Each then runs with a [shield](super::shields) on its conditions. Effects that were proposed
+//! before the shield can still make that run fail, so the handler keeps its turn until it has an answer.
 //!
-//! A handler begins its hold after the wait for its turn, and then waits for no stream. The effects that its hold
+//! A handler begins its shield after the wait for its turn, and then waits for no stream. The effects that its shield
 //! delays may therefore keep their permits.
 
 use std::time::Duration;
 
 use catga_vocabulary::{Condition, StreamName};
 
-use super::{Hold, HoldNumber};
+use super::{Shield, ShieldNumber};
 use crate::command::Commands;
 use crate::command::streams::queues::StreamPermit;
 
 /// How long one run of a handler can delay other effects.
-const HOLD_MAX: Duration = Duration::from_secs(2);
+const SHIELD_MAX: Duration = Duration::from_secs(2);
 
 /// The conditions of a run that has conflicted.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Contest {
 /// The turn of one handler. Dropping it lets the delayed effects go on, and then the next handler.
 #[derive(Debug)]
 pub(crate) struct Turn {
-    hold: Hold,
+    shield: Shield,
     /// `None` if the queue has stalled, or if the deadline has passed in it.
     _permit: Option<StreamPermit>,
 }
@@ -65,16 +65,16 @@ impl Turn {
                 queues.set_awaits_decision(name, true);
             }
         }
-        let hold = commands.committer.holds.begin(&contest.conditions, HOLD_MAX);
-        Self { hold, _permit: permit }
+        let shield = commands.committer.shields.begin(&contest.conditions, SHIELD_MAX);
+        Self { shield, _permit: permit }
     }
 
-    /// Keeps the turn for another run. A hold that has lapsed stays so, since the handler is too slow for it.
+    /// Keeps the turn for another run. A shield that has lapsed stays so, since the handler is too slow for it.
     pub(crate) fn renew(&self, contest: &Contest) {
-        self.hold.renew(&contest.conditions);
+        self.shield.renew(&contest.conditions);
     }
 
-    pub(crate) fn hold(&self) -> HoldNumber {
-        self.hold.number
+    pub(crate) fn shield(&self) -> ShieldNumber {
+        self.shield.number
     }
 }

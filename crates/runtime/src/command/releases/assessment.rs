@@ -1,8 +1,8 @@
-//! Decides from the members' releases which schemas a node holds back, and which members may lead in its place.
+//! Decides from the members' releases which schemas a node blocks, and which members may lead in its place.
 //!
 //! Suppose that this node writes `order.placed` version 3, and the voter `b` reads only version 2. If `b` handles at
-//! least one of this node's commands, `b` is a *stand-in*, and this node *holds version 3 back*: it records no such
-//! events. Without a stand-in nothing is held back, since no node could do the work in place of this one.
+//! least one of this node's commands, `b` is a *stand-in*, and this node *blocks* version 3: it records no such
+//! events. Without a stand-in nothing is blocked, since no node could do the work in place of this one.
 //!
 //! A schema is *registered* once the journal has a record that its events may exist. A node that cannot read a
 //! registered schema is *outdated*.
@@ -26,7 +26,7 @@ pub(super) struct SurveyedPeer {
 #[derive(Debug, Default)]
 pub(super) struct Assessment {
     /// The schemas that this node must not write.
-    pub(super) held: Vec<HeldSchema>,
+    pub(super) blocked: Vec<BlockedSchema>,
     /// The members that may lead and run commands in place of this node. If there is none, this node can go on leading.
     pub(super) stand_ins: Vec<SurveyedPeer>,
     /// Why the leadership could not be transferred. Set once the transfers to every stand-in have been failing for some
@@ -36,9 +36,9 @@ pub(super) struct Assessment {
     pub(super) asked_at: Duration,
 }
 
-/// A schema that is held back, and the member that is the reason.
+/// A schema that is blocked, and the member that is the reason.
 #[derive(Debug)]
-pub(super) struct HeldSchema {
+pub(super) struct BlockedSchema {
     pub(super) schema: Schema,
     /// One of the members that cannot read the schema.
     pub(super) unreadable_by: NodeName,
@@ -49,9 +49,9 @@ impl Assessment {
     ///
     /// The caller fills in `failed_transfer` and `asked_at`.
     pub(super) fn of(own: &Release, registered: &[Schema], mut peers: Vec<SurveyedPeer>) -> Self {
-        // An outdated peer already cannot read the journal, so holding events back would not help it.
+        // An outdated peer already cannot read the journal, so blocking events would not help it.
         peers.retain(|peer| !is_outdated(&peer.release, registered));
-        let mut held = unreadable_schemas(own, registered, &peers);
+        let mut blocked = unreadable_schemas(own, registered, &peers);
 
         // A release is ahead if it has an unregistered schema that a peer or this node cannot read. A node with such a
         // release must not be a stand-in: otherwise two nodes could pass the leadership back and forth.
@@ -64,7 +64,7 @@ impl Assessment {
         let can_stand_in = |release: &Release| {
             // If this node is outdated, any peer that is not outdated is a better leader.
             is_outdated(own, registered)
-                || (!held.is_empty() && release.stands_in_for(own) && !is_ahead(release))
+                || (!blocked.is_empty() && release.stands_in_for(own) && !is_ahead(release))
         };
         // `can_stand_in` borrows `peers`, so all are judged before any is moved.
         let is_stand_in: Vec<bool> =
@@ -74,18 +74,18 @@ impl Assessment {
             judged.filter_map(|(peer, is_stand_in)| is_stand_in.then_some(peer)).collect();
 
         if stand_ins.is_empty() {
-            held.clear();
+            blocked.clear();
         }
-        Self { held, stand_ins, failed_transfer: None, asked_at: Duration::ZERO }
+        Self { blocked, stand_ins, failed_transfer: None, asked_at: Duration::ZERO }
     }
 
-    /// Says why `schema` is held back; `None` if this node may write it.
-    pub(super) fn held(&self, schema: &Schema) -> Option<&HeldSchema> {
-        self.held.iter().find(|held| held.schema == *schema)
+    /// Says why `schema` is blocked; `None` if this node may write it.
+    pub(super) fn blocked(&self, schema: &Schema) -> Option<&BlockedSchema> {
+        self.blocked.iter().find(|blocked| blocked.schema == *schema)
     }
 }
 
-impl HeldSchema {
+impl BlockedSchema {
     /// Names the first of `peers` that cannot read `schema`; `None` if there is no such peer.
     fn of(schema: &Schema, peers: &[SurveyedPeer]) -> Option<Self> {
         let peer = peers.iter().find(|peer| peer.release.misses(schema).is_some())?;
@@ -104,8 +104,8 @@ fn unreadable_schemas(
     release: &Release,
     registered: &[Schema],
     peers: &[SurveyedPeer],
-) -> Vec<HeldSchema> {
+) -> Vec<BlockedSchema> {
     let unregistered =
         release.schemas.iter().filter(|schema| schema.is_changed() && !schema.is_among(registered));
-    unregistered.filter_map(|schema| HeldSchema::of(schema, peers)).collect()
+    unregistered.filter_map(|schema| BlockedSchema::of(schema, peers)).collect()
 }

@@ -1,10 +1,10 @@
-//! Checks events before they are recorded, and holds back those of a changed schema that an older node cannot read.
+//! Checks events before they are recorded, and blocks those of a changed schema that an older node cannot read.
 //!
 //! Suppose that a handler records `order.placed` version 3, which has no [registration](super::registrations) yet. A
 //! registration is the record that tells all nodes about a new schema. The gate waits until the [survey](super::survey)
-//! has asked the members for their releases. The schema is *held back* if a member cannot read it and an older node can
-//! do the work instead. While it is held back, a work item waits, and a command fails here so that the older node can
-//! run it. If it is not held back, the gate writes the registration and lets the effect pass.
+//! has asked the members for their releases. The schema is *blocked* if a member cannot read it and an older node can
+//! do the work instead. While it is blocked, a work item waits, and a command fails here so that the older node can
+//! run it. If it is not blocked, the gate writes the registration and lets the effect pass.
 //!
 //! The gate also rejects events for streams that belong to another application or shard.
 
@@ -15,7 +15,7 @@ use std::time::Duration;
 use catga_vocabulary::{Fault, FaultCode, NewEvent, Outcome, Tx};
 
 use super::Releases;
-use super::assessment::HeldSchema;
+use super::assessment::BlockedSchema;
 use super::schema::Schema;
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
@@ -31,7 +31,7 @@ const PUBLISH_RETRY_WAIT: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct Unregistered<'a>(&'a Schema);
 
-/// The kind of work that wants to record the events. While their schema is held back, a caller gets a fault and a work
+/// The kind of work that wants to record the events. While their schema is blocked, a caller gets a fault and a work
 /// item waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Writer {
@@ -48,25 +48,25 @@ impl Releases {
         (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
     }
 
-    /// The health warnings for the schemas that this node holds back in `term`.
+    /// The health warnings for the schemas that this node blocks in `term`.
     pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
         let Some(assessment) = self.assessment(term) else { return Vec::new() };
         if !self.has_unregistered() || self.outdated().is_some() {
             return Vec::new();
         }
 
-        let warning = |held: &HeldSchema| match &assessment.failed_transfer {
+        let warning = |blocked: &BlockedSchema| match &assessment.failed_transfer {
             Some(failure) => format!(
-                "{held}, and {failure}: commands that record this event fail; let that node catch up, check its \
+                "{blocked}, and {failure}: commands that record this event fail; let that node catch up, check its \
                  disk, or stop it to begin the new schema"
             ),
             None => {
-                format!("{held}: this node records no such event until the upgrade is finished")
+                format!("{blocked}: this node records no such event until the upgrade is finished")
             }
         };
         // Another node may have registered a schema since the assessment.
-        let still_held = assessment.held.iter().filter(|held| !self.is_registered(&held.schema));
-        still_held.map(warning).collect()
+        let still_blocked = assessment.blocked.iter().filter(|blocked| !self.is_registered(&blocked.schema));
+        still_blocked.map(warning).collect()
     }
 }
 
@@ -164,10 +164,10 @@ impl ReleaseGate {
         }
     }
 
-    /// Waits until none of `schemas` is held back, and registers them. `as_leader` is true for work that runs only
+    /// Waits until none of `schemas` is blocked, and registers them. `as_leader` is true for work that runs only
     /// while this node leads.
     ///
-    /// The loop waits for an assessment (a result of the survey) that was made during this call, and that holds none of
+    /// The loop waits for an assessment (a result of the survey) that was made during this call, and that blocks none of
     /// the schemas back. It gives up at the deadline `until`, and when the leadership changes.
     async fn pass(
         &self,
@@ -202,35 +202,35 @@ impl ReleaseGate {
             }
 
             let assessment = releases.assessment(term);
-            let held = assessment.as_ref().and_then(|assessment| {
+            let blocked = assessment.as_ref().and_then(|assessment| {
                 let schemas = schemas.iter().map(|Unregistered(schema)| *schema);
                 let mut unregistered = schemas.filter(|schema| !releases.is_registered(schema));
-                unregistered.find_map(|schema| assessment.held(schema))
+                unregistered.find_map(|schema| assessment.blocked(schema))
             });
-            match (&assessment, held) {
+            match (&assessment, blocked) {
                 // The survey has no result for this term yet.
                 (None, _) => {}
-                // The members were asked during this call, and nothing is held back: register the schemas.
+                // The members were asked during this call, and nothing is blocked: register the schemas.
                 (Some(assessment), None) if assessment.asked_at >= began => break,
                 // An older node may have started since the assessment. A registration is irreversible, so ask again.
                 (Some(_), None) => releases.wants_assessment.notify_one(),
-                // A schema is held back, so the survey passes the leadership to an older node. Wait for that. The work
+                // A schema is blocked, so the survey passes the leadership to an older node. Wait for that. The work
                 // will then run again at the new leader.
                 (Some(assessment), Some(_))
                     if as_leader && assessment.failed_transfer.is_none() => {}
                 // Only work items wait for the upgrade. Waiting commands would use up `limits.in_flight`.
                 (_, Some(_)) if writer == Writer::Job => {}
-                (_, Some(held)) => return Err(held_back(held)),
+                (_, Some(blocked)) => return Err(not_recorded(blocked)),
             }
 
             let changed = releases.changes.reach(seen_changes.next());
             let changed = unless(leadership_changes.reach(seen_leadership.next()), changed);
-            match (self.node.deadlines.by(until, changed).await, held) {
+            match (self.node.deadlines.by(until, changed).await, blocked) {
                 // There is a new assessment, or a new registration.
                 (Ok(Some(_)), _) => {}
                 (Ok(None), _) => return Err(not_leader("the leadership has changed")),
                 // The deadline has passed.
-                (Err(_), Some(held)) => return Err(held_back(held)),
+                (Err(_), Some(blocked)) => return Err(not_recorded(blocked)),
                 (Err(_), None) => return Err(undecided()),
             }
         }
@@ -250,12 +250,12 @@ impl ReleaseGate {
         Ok(())
     }
 
-    /// Chooses an older node to run `command`, when this node runs handlers as a follower but holds events back. That
+    /// Chooses an older node to run `command`, when this node runs handlers as a follower but blocks events. That
     /// is the leader if it has the handler, or else a stand-in (an older voter that can replace this node) that has it.
-    /// `None` if nothing is held back, or if there is no such node.
+    /// `None` if nothing is blocked, or if there is no such node.
     pub(crate) fn older_handler(&self, command: &str, orderer: &Orderer) -> Option<Receiver> {
         let assessment = self.releases.assessment(orderer.head.term)?;
-        if assessment.held.is_empty() {
+        if assessment.blocked.is_empty() {
             return None;
         }
         if orderer.head.has_handler {
@@ -272,7 +272,7 @@ impl ReleaseGate {
     }
 }
 
-impl fmt::Display for HeldSchema {
+impl fmt::Display for BlockedSchema {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} runs an older release, which cannot read {}", self.unreadable_by, self.schema)
     }
@@ -283,8 +283,8 @@ fn not_leader(why: &str) -> Fault {
 }
 
 /// The fault for an event whose schema a member cannot read.
-fn held_back(held: &HeldSchema) -> Fault {
-    let message = format!("the event was not recorded: {held}; finish the upgrade of all nodes");
+fn not_recorded(blocked: &BlockedSchema) -> Fault {
+    let message = format!("the event was not recorded: {blocked}; finish the upgrade of all nodes");
     Fault::new(FaultCode::UpgradePending, message)
 }
 

@@ -14,7 +14,7 @@ use futures_util::future::{Either, select};
 use super::assembly::Assembly;
 use super::{Builder, CHECK_VARIABLE, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
-use crate::base::supervisor::is_hold_requested;
+use crate::base::supervisor::is_safe_mode_requested;
 use crate::leases::singleton::Singleton;
 use crate::maintenance::backups::BackupGate;
 use crate::maintenance::rehearsal::rehearse;
@@ -204,9 +204,7 @@ impl UntypedBuilder {
         let handled_by = std::mem::take(&mut assembly.handled_by);
         assembly.wiring.check_contracts(|message| handled_by.contains_key(&message));
 
-        // An operator sets CATGA_HOLD_JOBS to start a "held" node, which runs no work items, so that a broken item can
-        // be repaired.
-        let is_held = is_hold_requested(&Environment::of_process()).unwrap_or_else(|fault| {
+        let is_in_safe_mode = is_safe_mode_requested(&Environment::of_process()).unwrap_or_else(|fault| {
             assembly.wiring.faults.push(fault);
             false
         });
@@ -231,7 +229,7 @@ impl UntypedBuilder {
             name,
             host,
             limits,
-            is_held,
+            is_in_safe_mode,
             is_service,
             durability,
             is_trial: options.is_trial,

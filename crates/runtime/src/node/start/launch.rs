@@ -18,7 +18,7 @@ impl Starting {
     pub(super) async fn launch(self, resumed: Resumed) -> Result<Node, StartError> {
         let Self {
             host,
-            is_held,
+            is_in_safe_mode,
             durability,
             backups,
             backup_gate,
@@ -78,7 +78,7 @@ impl Starting {
             let task = host.spawn("database-checkpoint", Box::pin(checkpointer.run()));
             node.0.tasks.lock().push(task);
         }
-        if !is_held {
+        if !is_in_safe_mode {
             for singleton in singletons {
                 let task = singleton.spawn(&node);
                 node.0.tasks.lock().push(task);

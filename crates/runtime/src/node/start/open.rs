@@ -49,7 +49,7 @@ impl Starting {
             self.host.clone(),
             self.parts.data_dir.as_deref(),
             self.limits.stall_wait,
-            self.is_held,
+            self.is_in_safe_mode,
             self.assembly.profiler.clone(),
         );
         // Open the tables before the session, so that a node that fails here has written nothing to the journal.

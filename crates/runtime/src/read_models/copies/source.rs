@@ -8,9 +8,9 @@
 //! A copy delays that release in two ways:
 //! - A new copy is *protected*: retention leaves it usable for 20 times as long as it took to make. Otherwise the node
 //!   might be making copies all the time.
-//! - A large copy that a backup has used [*holds back*](CopySource::held_after) forgetting for up to four hours. A
+//! - A large copy that a backup has used [*delays*](CopySource::pinned_after) forgetting for up to four hours. A
 //!   backup sends only the pieces of a file that have changed, but a new copy of a table with random keys differs in
-//!   nearly all pieces. During the hold, all backups share one copy, which is therefore sent only once.
+//!   nearly all pieces. During this *pin*, all backups share one copy, which is therefore sent only once.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::base::context::NodeContext;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::read_models::stored_view::{CopyError, StoredView};
 
-/// How long an unused copy is kept, unless it holds back forgetting.
+/// How long an unused copy is kept, unless it delays forgetting.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 
 /// How long a copy may be reused after its protection has ended. This bounds the events that a restore must fold, and
@@ -35,12 +35,12 @@ const AGE_MAX: Duration = Duration::from_hours(24);
 /// core at most.
 const PROTECTION_FACTOR: u32 = 20;
 
-/// A copy holds back forgetting for one minute per 128 KiB of its size. So backups send new copies of a view at about
+/// A copy delays forgetting for one minute per 128 KiB of its size. So backups send new copies of a view at about
 /// 128 KiB a minute, or 190 MB a day. A view below 128 KiB delays nothing.
-const BYTES_PER_HELD_MINUTE: u64 = 128 << 10;
+const BYTES_PER_PINNED_MINUTE: u64 = 128 << 10;
 
-/// The longest hold, which a view of 30 MiB reaches.
-const HELD_MINUTES_MAX: u64 = 4 * 60;
+/// The longest pin, which a view of 30 MiB reaches.
+const PINNED_MINUTES_MAX: u64 = 4 * 60;
 
 /// Provides the copies of one view.
 pub(super) struct CopySource {
@@ -84,13 +84,13 @@ pub(super) struct ViewCopy {
     is_fetched: bool,
     /// True once a backup has used the copy.
     is_backed_up: bool,
-    /// The copy holds back forgetting until this time, but only if a backup has used it.
-    hold_end: Duration,
+    /// The copy delays forgetting until this time, but only if a backup has used it.
+    pin_end: Duration,
 }
 
 impl ViewCopy {
-    fn holds_forgetting(&self, now: Duration) -> bool {
-        self.is_backed_up && now < self.hold_end
+    fn is_pinned(&self, now: Duration) -> bool {
+        self.is_backed_up && now < self.pin_end
     }
 }
 
@@ -141,16 +141,16 @@ impl CopySource {
 
     /// The offset after which retention should keep all events, so that backups can go on sharing the newest copy.
     ///
-    /// Returns `None` if that copy does not hold back forgetting, or is outdated already. Also returns `None` if the
+    /// Returns `None` if that copy does not delay forgetting, or is outdated already. Also returns `None` if the
     /// copy already includes all due events, since forgetting those does it no harm. That is the usual case if, say,
     /// streams become due only 30 days after their end.
-    pub(super) fn held_after(&self) -> Option<Offset> {
+    pub(super) fn pinned_after(&self) -> Option<Offset> {
         let state = self.state.lock();
         let copy = state.copies.last()?;
         let would_be_outdated =
             state.released <= copy.complete_upto && copy.complete_upto < state.due;
-        let is_holding = would_be_outdated && copy.holds_forgetting(self.node.host.now());
-        is_holding.then_some(copy.complete_upto)
+        let is_pinning = would_be_outdated && copy.is_pinned(self.node.host.now());
+        is_pinning.then_some(copy.complete_upto)
     }
 
     /// Notes that the due events up to `upto` may be forgotten from now on.
@@ -226,11 +226,11 @@ impl CopySource {
         Some(copy.clone())
     }
 
-    /// Drops the copies that have been idle for [`IDLE_MAX`] and do not hold back forgetting.
+    /// Drops the copies that have been idle for [`IDLE_MAX`] and do not delay forgetting.
     pub(super) fn drop_unused(&self) {
         let now = self.node.host.now();
         let is_unused =
-            |copy: &ViewCopy| now >= copy.used_at + IDLE_MAX && !copy.holds_forgetting(now);
+            |copy: &ViewCopy| now >= copy.used_at + IDLE_MAX && !copy.is_pinned(now);
         let unused = self.take_copies(&is_unused);
         if !unused.is_empty() {
             // Close the files on a background thread. If a file has been deleted, closing it frees its disk space,
@@ -288,16 +288,16 @@ impl CopySource {
             used_at: made_at,
             is_fetched: false,
             is_backed_up: false,
-            hold_end: made_at + hold_time(bytes),
+            pin_end: made_at + pin_time(bytes),
         };
         self.state.lock().copies.push(copy);
         Ok(())
     }
 }
 
-/// How long a copy of this size holds back forgetting.
-fn hold_time(bytes: u64) -> Duration {
-    Duration::from_mins((bytes / BYTES_PER_HELD_MINUTE).min(HELD_MINUTES_MAX))
+/// How long a copy of this size delays forgetting.
+fn pin_time(bytes: u64) -> Duration {
+    Duration::from_mins((bytes / BYTES_PER_PINNED_MINUTE).min(PINNED_MINUTES_MAX))
 }
 
 #[cfg(test)]
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_small_view_delays_no_forgetting_and_a_huge_one_four_hours() {
-        let minutes = [100_000, 4 << 20, 1 << 40].map(|bytes| hold_time(bytes).as_secs() / 60);
+        let minutes = [100_000, 4 << 20, 1 << 40].map(|bytes| pin_time(bytes).as_secs() / 60);
         assert_eq!(minutes, [0, 32, 240]);
     }
 }

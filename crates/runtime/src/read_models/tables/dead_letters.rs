@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use catga_vocabulary::{Offset, Position, StreamName, Timestamp};
 use prost::Message;
 
-use super::held_effect::HeldEffect;
+use super::unwritten_effect::UnwrittenEffect;
 use crate::base::dead_letter::id::{EventId, LetterId};
 use crate::base::dead_letter::letter::Letter;
 use crate::{Finding, FindingCode};
@@ -28,7 +28,7 @@ pub(super) struct DeadLetters {
     /// How many of `effects` are in the base. The others are in the tail.
     base_len: usize,
     /// The entries of the list, oldest first. The fields below summarize them.
-    effects: Vec<HeldEffect>,
+    effects: Vec<UnwrittenEffect>,
     streams: BTreeSet<String>,
     /// The number of dead letters.
     failed: usize,
@@ -41,7 +41,7 @@ pub(super) struct DeadLetters {
 
 /// How many effects of each kind are in the list. Unlisted effects are not counted.
 #[derive(Default)]
-pub(super) struct HeldCounts {
+pub(super) struct UnwrittenCounts {
     /// The dead letters.
     pub(super) failed: usize,
     /// The effects that wait behind dead letters.
@@ -65,7 +65,7 @@ pub(super) struct StoredPart {
     #[prost(uint64, tag = "1")]
     changed_at: u64,
     #[prost(message, repeated, tag = "2")]
-    effects: Vec<HeldEffect>,
+    effects: Vec<UnwrittenEffect>,
 }
 
 /// Which of the two stored parts a change rewrites.
@@ -109,7 +109,7 @@ impl DeadLetters {
     /// Returns the part that must be written to store `change`.
     pub(super) fn part_with(&self, change: &Change) -> (StoredPart, PartKind) {
         let kind = self.part_to_rewrite(change);
-        let kept: &[HeldEffect] = match kind {
+        let kept: &[UnwrittenEffect] = match kind {
             PartKind::Base if change.replaces => &[],
             PartKind::Base => &self.effects,
             PartKind::Tail => &self.effects[self.base_len..],
@@ -146,7 +146,7 @@ impl DeadLetters {
     }
 
     /// Appends `effect`, which must be newer than all listed effects.
-    pub(super) fn push(&mut self, effect: HeldEffect) {
+    pub(super) fn push(&mut self, effect: UnwrittenEffect) {
         self.streams.extend(effect.streams.iter().cloned());
         self.failed += usize::from(effect.failure.is_some());
         self.has_unlisted |= effect.precedes_unlisted;
@@ -154,14 +154,14 @@ impl DeadLetters {
         self.effects.push(effect);
     }
 
-    fn push_all(&mut self, effects: Vec<HeldEffect>) {
+    fn push_all(&mut self, effects: Vec<UnwrittenEffect>) {
         for effect in effects {
             self.push(effect);
         }
     }
 
     /// The listed effects, oldest first.
-    pub(super) fn effects(&self) -> &[HeldEffect] {
+    pub(super) fn effects(&self) -> &[UnwrittenEffect] {
         &self.effects
     }
 
@@ -175,14 +175,14 @@ impl DeadLetters {
         self.effects.first().map(|effect| Offset(effect.offset.saturating_sub(1)))
     }
 
-    pub(super) fn counts(&self) -> HeldCounts {
-        HeldCounts { failed: self.failed, parked: self.effects.len() - self.failed }
+    pub(super) fn counts(&self) -> UnwrittenCounts {
+        UnwrittenCounts { failed: self.failed, parked: self.effects.len() - self.failed }
     }
 
     /// Describes each dead letter of `table` for operators. `incarnation` is that of the journal.
     pub(super) fn list(&self, table: &str, incarnation: u64) -> Vec<Letter> {
         let parked_by_stream = self.parked_by_stream();
-        let describe = |effect: &HeldEffect| {
+        let describe = |effect: &UnwrittenEffect| {
             let failure = effect.failure.as_ref()?;
             let mut parked_offsets = Vec::new();
             for stream in &effect.streams {
@@ -225,7 +225,7 @@ impl DeadLetters {
     /// The finding `table-dead-letters`, if the table with this name has a dead letter.
     pub(super) fn finding(&self, table: &str) -> Option<Finding> {
         let first = self.effects.iter().find_map(|effect| effect.failure.as_ref())?;
-        let HeldCounts { failed, parked } = self.counts();
+        let UnwrittenCounts { failed, parked } = self.counts();
         let more = if self.has_unlisted { " or more" } else { "" };
         let message = format!(
             "table `{table}` lacks the rows of its dead letters ({failed}) and of the effects behind them \
@@ -249,7 +249,7 @@ mod tests {
         let mut written = 0;
         for at in 1..=400 {
             let mut change = Change { at, replaces: at == 7, ..Change::default() };
-            change.added.push(HeldEffect::new(Offset(at), &[], None));
+            change.added.push(UnwrittenEffect::new(Offset(at), &[], None));
             let (part, kind) = letters.part_with(&change);
             written += part.effects.len();
             match kind {

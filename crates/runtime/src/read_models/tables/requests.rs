@@ -10,7 +10,7 @@ use catga_journal::Journal;
 use catga_vocabulary::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use parking_lot::Mutex;
 
-use super::held_effect::HeldEffect;
+use super::unwritten_effect::UnwrittenEffect;
 use super::state::TableDefinition;
 use crate::base::dead_letter::own_event;
 
@@ -45,7 +45,7 @@ impl Request {
 
     /// True if this request names `effect`, and that effect has itself failed, rather than just waiting behind a failed
     /// one.
-    pub(super) fn is_for(self, effect: &HeldEffect) -> bool {
+    pub(super) fn is_for(self, effect: &UnwrittenEffect) -> bool {
         effect.offset == self.effect.0 && effect.failure.is_some()
     }
 

@@ -19,9 +19,9 @@ use catga_vocabulary::{Fault, Offset, RecordedEvent, Statement};
 
 use self::unparking::Unparked;
 use super::batch::{Batch, FoldStep};
-use super::dead_letters::{Change, DeadLetters, HeldCounts};
+use super::dead_letters::{Change, DeadLetters, UnwrittenCounts};
 use super::fold_runner::FoldRunner;
-use super::held_effect::{FailedEvent, HeldEffect};
+use super::unwritten_effect::{FailedEvent, UnwrittenEffect};
 use super::requests::{RecordedRequest, Request};
 use crate::command::Commands;
 
@@ -120,7 +120,7 @@ impl<'a> Transaction<'a> {
         // The loop repeats only if a retry or a discard has changed the list, which may have made room. It also exits
         // once `self.upto` has been lowered to end the transaction before this effect.
         while at <= self.upto {
-            let is_parked = events.iter().any(|event| self.is_held(event.meta.stream.as_str()));
+            let is_parked = events.iter().any(|event| self.is_blocked(event.meta.stream.as_str()));
             let failure = if is_parked {
                 None
             } else {
@@ -141,10 +141,10 @@ impl<'a> Transaction<'a> {
             // If a request has just changed the list at this offset, hold the effect even if that exceeds the limits.
             // The table must not stop before the effect: it would store the changed list without advancing its stored
             // offset to `at`. Only that advance keeps other nodes from committing on top of the old list.
-            let effect = HeldEffect::new(at, events, failure);
+            let effect = UnwrittenEffect::new(at, events, failure);
             let why_full = if self.has_changed_at(at) { None } else { self.no_room_for(&effect) };
             let Some(why_full) = why_full else {
-                self.hold(effect, at);
+                self.leave_unwritten(effect, at);
                 return Ok(());
             };
 
@@ -213,12 +213,12 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Holds `effect` back by adding an entry to the list, as a change at the offset `at`. Once `limits.parked` effects
+    /// Leaves `effect` unwritten by adding an entry to the list, as a change at the offset `at`. Once `limits.parked` effects
     /// are parked, further parked ones are usually *unlisted*: they get no entry, and are later found again in the
     /// history.
-    fn hold(&mut self, effect: HeldEffect, at: Offset) {
-        let held = self.held_lists();
-        let is_list_full = self.held_counts().parked >= self.commands.node.limits.parked;
+    fn leave_unwritten(&mut self, effect: UnwrittenEffect, at: Offset) {
+        let held = self.unwritten_lists();
+        let is_list_full = self.unwritten_counts().parked >= self.commands.node.limits.parked;
         let entry = if is_list_full && effect.can_be_unlisted(&held) {
             effect.entry_beyond_limit(&held)
         } else {
@@ -232,9 +232,9 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns why the table must stop instead of holding back `effect`; `None` if there is room for the effect.
-    fn no_room_for(&self, effect: &HeldEffect) -> Option<String> {
+    fn no_room_for(&self, effect: &UnwrittenEffect) -> Option<String> {
         const REMEDY: &str = "retry or discard the dead letters with `letters`";
-        let HeldCounts { failed, parked } = self.held_counts();
+        let UnwrittenCounts { failed, parked } = self.unwritten_counts();
         let limits = &self.commands.node.limits;
         match &effect.failure {
             Some(FailedEvent { error, .. }) if !self.can_keep_dead_letters => {
@@ -243,7 +243,7 @@ impl<'a> Transaction<'a> {
             Some(FailedEvent { error, .. }) if failed >= limits.dead_letters => Some(format!(
                 "{error}; its dead letters have reached `limits.dead_letters`: {REMEDY}"
             )),
-            None if parked >= limits.parked && !effect.can_be_unlisted(&self.held_lists()) => {
+            None if parked >= limits.parked && !effect.can_be_unlisted(&self.unwritten_lists()) => {
                 Some(format!(
                     "the effects behind its dead letters have reached `limits.parked`: {REMEDY}"
                 ))
@@ -264,15 +264,15 @@ impl<'a> Transaction<'a> {
 
     /// The effects held at this point of the transaction, as one or two lists: the stored list (unless the transaction
     /// replaces it), and then the entries that the transaction adds.
-    fn held_lists(&self) -> Vec<&DeadLetters> {
+    fn unwritten_lists(&self) -> Vec<&DeadLetters> {
         let added = &self.change.added;
         if self.change.replaces { vec![added] } else { vec![self.known, added] }
     }
 
     /// How many dead letters and parked effects are in the list at this point of the transaction.
-    fn held_counts(&self) -> HeldCounts {
-        let mut total = HeldCounts::default();
-        for list in self.held_lists() {
+    fn unwritten_counts(&self) -> UnwrittenCounts {
+        let mut total = UnwrittenCounts::default();
+        for list in self.unwritten_lists() {
             let counts = list.counts();
             total.failed += counts.failed;
             total.parked += counts.parked;
@@ -281,7 +281,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// True if an effect on `stream` is held at this point of the transaction.
-    fn is_held(&self, stream: &str) -> bool {
+    fn is_blocked(&self, stream: &str) -> bool {
         (!self.change.replaces && self.known.has_stream(stream))
             || self.change.added.has_stream(stream)
     }

@@ -104,7 +104,7 @@ impl Retries {
     /// The retry that is due first. `None` if no event is to be retried, or if this node's jobs are held
     /// (`CATGA_HOLD_JOBS`).
     pub(crate) fn next(&self, recorder: &Recorder<'_>) -> Option<NextRetry> {
-        if recorder.owner.commands.node.supervisor.is_held() {
+        if recorder.owner.commands.node.supervisor.is_in_safe_mode() {
             return None;
         }
         let queue = recorder.progress.queue();

@@ -72,11 +72,11 @@ impl OwnershipEpoch<'_> {
 
             let contest =
                 guards.as_deref().and_then(|guards| contest_of(guards, &writes.conditions));
-            let own_hold = earlier.turn.as_deref().map(Turn::hold);
-            if let Some(held) =
-                commands.committer.holds.wait(&writes.events, own_hold, Duration::MAX)
+            let own_shield = earlier.turn.as_deref().map(Turn::shield);
+            if let Some(delay) =
+                commands.committer.shields.wait(&writes.events, own_shield, Duration::MAX)
             {
-                held.await;
+                delay.await;
             }
 
             // Never date the effect before the event that caused it. The event may come from a node whose clock is

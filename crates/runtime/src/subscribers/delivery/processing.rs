@@ -59,7 +59,7 @@ impl OwnershipEpoch<'_> {
 
         // The loop repeats only if the subscriber pauses at this event and an operator then resumes it.
         loop {
-            let pause_reason = if self.owner.commands.node.supervisor.is_held() {
+            let pause_reason = if self.owner.commands.node.supervisor.is_in_safe_mode() {
                 Some(HELD.to_owned())
             } else {
                 let next = self.recorder.progress.with(passed);
@@ -95,7 +95,7 @@ impl OwnershipEpoch<'_> {
     /// The next released events, if they may be delivered now. `None` while this node's jobs are held
     /// (`CATGA_HOLD_JOBS`).
     pub(super) fn next_released(&self) -> Option<(StreamName, ParkedRange)> {
-        let is_held = self.owner.commands.node.supervisor.is_held();
+        let is_held = self.owner.commands.node.supervisor.is_in_safe_mode();
         let recorder @ Recorder { progress, past, .. } = &self.recorder;
         let (stream, range) = progress.queue().next_released()?;
         if is_held {

@@ -185,7 +185,7 @@ impl Window {
                 continue;
             }
 
-            let is_barred = commands.node.supervisor.is_held()
+            let is_barred = commands.node.supervisor.is_in_safe_mode()
                 || epoch.recorder.progress.queue().blocks(&slot.event.meta.stream)
                 || subscription.check_taken(&slot.event).is_err();
             if is_barred {

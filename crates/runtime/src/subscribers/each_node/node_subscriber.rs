@@ -207,7 +207,7 @@ impl<'a> NodeSubscriber<'a> {
                 let event = commands.streams.tenants.with_owner(event).await?;
                 target.deliver(&commands.node, &event, origin, attempt, None).await
             };
-            let delivered = if commands.node.supervisor.is_held() {
+            let delivered = if commands.node.supervisor.is_in_safe_mode() {
                 // The node was started with its jobs on hold, so the subscriber pauses without an attempt.
                 Err(DeliveryError::Permanent(WorkError::plain(HELD)))
             } else {

@@ -30,7 +30,7 @@ use super::{Transaction, is_same_effect, offset_of};
 use crate::base::race::yield_now;
 use crate::read_models::tables::batch::{BYTES_MAX, EVENTS_MAX};
 use crate::read_models::tables::dead_letters::Change;
-use crate::read_models::tables::held_effect::HeldEffect;
+use crate::read_models::tables::unwritten_effect::UnwrittenEffect;
 use crate::read_models::tables::projector::PAGE;
 use crate::read_models::tables::requests::Request;
 
@@ -60,7 +60,7 @@ impl Transaction<'_> {
         at: Offset,
     ) -> Result<(), Fault> {
         let has_dead_letter = self
-            .held_lists()
+            .unwritten_lists()
             .iter()
             .any(|list| list.effects().iter().any(|effect| request.is_for(effect)));
         if has_dead_letter {
@@ -79,7 +79,7 @@ impl Transaction<'_> {
         at: Offset,
     ) -> Result<(), Fault> {
         let mut former_list = Vec::new();
-        for list in self.held_lists() {
+        for list in self.unwritten_lists() {
             former_list.extend_from_slice(list.effects());
         }
         self.check_for_forgotten_events(request, at).await?;
@@ -108,7 +108,7 @@ impl Transaction<'_> {
         let commands = self.commands;
         let journal = &*commands.node.journal;
         let filter = self.fold_runner.table.provenance.filter();
-        let may_be_forgotten = |effect: &HeldEffect| effect.offset <= journal.forgotten_upto().0;
+        let may_be_forgotten = |effect: &UnwrittenEffect| effect.offset <= journal.forgotten_upto().0;
         while after < at {
             let mut page = commands.releases.page(journal, after, &filter, PAGE).await?;
             page.events.retain(|event| offset_of(event) < at);
@@ -117,7 +117,7 @@ impl Transaction<'_> {
                 // First handle the listed effects before `offset` that the page has left out because their events are
                 // forgotten.
                 let is_skipped =
-                    |effect: &HeldEffect| effect.offset < offset && may_be_forgotten(effect);
+                    |effect: &UnwrittenEffect| effect.offset < offset && may_be_forgotten(effect);
                 while let Some(effect) = listed.next_if(is_skipped) {
                     former_streams.extend(effect.streams.iter().cloned());
                     self.reconsider(effect, request, at).await?;
@@ -149,7 +149,7 @@ impl Transaction<'_> {
             self.reconsider(effect, request, at).await?;
         }
         match listed.next() {
-            Some(HeldEffect { offset, .. }) => {
+            Some(UnwrittenEffect { offset, .. }) => {
                 Err(Fault::internal(format!("its held effect {offset} is not in the history")))
             }
             None => Ok(()),
@@ -166,11 +166,11 @@ impl Transaction<'_> {
         request: Option<Request>,
         at: Offset,
     ) -> Result<(), Fault> {
-        let after = self.held_lists().iter().find_map(|list| list.complete_upto()).unwrap_or(at);
+        let after = self.unwritten_lists().iter().find_map(|list| list.complete_upto()).unwrap_or(at);
         let is_needed = |event: &RecordedEvent| {
             let is_discarded = request
                 .is_some_and(|request| request.is_discard && request.effect == offset_of(event));
-            self.is_held(event.meta.stream.as_str())
+            self.is_blocked(event.meta.stream.as_str())
                 && !is_discarded
                 && self.fold_runner.needs(event)
         };
@@ -195,7 +195,7 @@ impl Transaction<'_> {
     /// none of its streams is held any more. Otherwise, or if the fold fails, it is held again.
     async fn reconsider(
         &mut self,
-        mut effect: HeldEffect,
+        mut effect: UnwrittenEffect,
         request: Option<Request>,
         at: Offset,
     ) -> Result<(), Fault> {
@@ -206,7 +206,7 @@ impl Transaction<'_> {
 
         let is_retried = own_request.is_some();
         let is_unblocked =
-            effect.failure.is_none() && !effect.streams.iter().any(|stream| self.is_held(stream));
+            effect.failure.is_none() && !effect.streams.iter().any(|stream| self.is_blocked(stream));
         if is_retried || is_unblocked {
             // Read the effect's events. A page never splits an effect, so a limit of one event returns them all. If the
             // effect is forgotten, the page has a later effect instead, which `retain` drops.
@@ -226,7 +226,7 @@ impl Transaction<'_> {
                 Err(failure) => effect.failure = Some(failure),
             }
         }
-        self.hold(effect, at);
+        self.leave_unwritten(effect, at);
         Ok(())
     }
 }
@@ -238,17 +238,17 @@ impl Transaction<'_> {
 /// streams are then added to that set.
 fn formerly_held(
     events: &[RecordedEvent],
-    entry: Option<HeldEffect>,
+    entry: Option<UnwrittenEffect>,
     former_streams: &mut BTreeSet<String>,
-) -> Option<HeldEffect> {
-    let was_held = entry.is_some()
+) -> Option<UnwrittenEffect> {
+    let was_unwritten = entry.is_some()
         || events.iter().any(|event| former_streams.contains(event.meta.stream.as_str()));
-    if !was_held {
+    if !was_unwritten {
         return None;
     }
 
     let entry = entry.unwrap_or_default();
-    let effect = HeldEffect::new(offset_of(&events[0]), events, entry.failure);
+    let effect = UnwrittenEffect::new(offset_of(&events[0]), events, entry.failure);
     former_streams.extend(effect.streams.iter().cloned());
     // Add the old entry's streams too: a resume point also carries the streams of the held effects before it.
     former_streams.extend(entry.streams.iter().cloned());

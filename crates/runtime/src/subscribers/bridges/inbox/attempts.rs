@@ -144,7 +144,7 @@ impl<'a> Arrival<'a> {
     /// letter instead.
     fn reason_to_hold<'m>(&self, mapped: &'m MappedMessage) -> Option<&'m str> {
         let why = mapped.command.as_ref().err()?;
-        (mapped.is_held && !self.is_nearly_dropped).then_some(why.as_str())
+        (mapped.is_left_at_source && !self.is_nearly_dropped).then_some(why.as_str())
     }
 
     /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps
@@ -242,7 +242,7 @@ impl Intake<'_> {
             Ok(_attempt) => self.target.inbox.map_message(message, &self.handlers.commands),
             Err(crashed) => Some(MappedMessage {
                 command: Err(crashed.to_string()),
-                is_held: false,
+                is_left_at_source: false,
                 tenant: None,
             }),
         }

@@ -80,7 +80,7 @@ impl Intake<'_> {
     pub(crate) async fn run(&self, take_table: TakeTable) {
         // Do nothing if the node was started with its jobs on hold, since no command would run. Do not even connect: a
         // queue would count a message as delivered while it only waits here.
-        if self.handlers.commands.node.supervisor.is_held() {
+        if self.handlers.commands.node.supervisor.is_in_safe_mode() {
             return;
         }
 

@@ -37,18 +37,18 @@ pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Pa
 /// type, so that it can be distinguished from the program's own errors inside a [`MapError`].
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Held(String);
+struct LeftAtSource(String);
 
 /// Why a message has no command.
 struct Unmapped {
     /// The text for the dead letter.
     error: String,
-    is_held: bool,
+    is_left_at_source: bool,
 }
 
 impl From<String> for Unmapped {
     fn from(error: String) -> Self {
-        Self { error, is_held: false }
+        Self { error, is_left_at_source: false }
     }
 }
 
@@ -57,7 +57,7 @@ pub(super) struct MappedMessage {
     /// The command, or the text for the dead letter.
     pub(super) command: Result<EncodedCommand, String>,
     /// True if the message has no command, and must wait at its source instead of becoming a dead letter.
-    pub(super) is_held: bool,
+    pub(super) is_left_at_source: bool,
     /// Also set if the message has failed, so that it does not pass for a duplicate of another tenant's message.
     pub(super) tenant: Option<Arc<str>>,
 }
@@ -132,8 +132,8 @@ impl CommandMapping {
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, Unmapped> {
         catching_panics(|| (self.map)(inbox, message)).map_err(|error| {
-            if error.is::<Held>() {
-                return Unmapped { error: error.to_string(), is_held: true };
+            if error.is::<LeftAtSource>() {
+                return Unmapped { error: error.to_string(), is_left_at_source: true };
             }
             let command = self.command_name;
             let causes = ErrorChain::of_error(&*error).text;
@@ -154,10 +154,10 @@ impl Inbox {
             Ok(tenant) => (tenant.clone(), check_tenant(&commands.node, tenant.as_deref())),
             Err(error) => (None, Err(error)),
         };
-        let is_held = command.as_ref().is_err_and(|unmapped| unmapped.is_held);
+        let is_left_at_source = command.as_ref().is_err_and(|unmapped| unmapped.is_left_at_source);
         let command = command.map_err(|unmapped| unmapped.error);
         let command = command.and_then(|command| checked.map(|()| command));
-        Some(MappedMessage { command, is_held, tenant })
+        Some(MappedMessage { command, is_left_at_source, tenant })
     }
 
     /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
@@ -211,7 +211,7 @@ impl Inbox {
     }
 
     /// The version in which `message` has the `command`, whose version in this release is `current`. `has_past` tells
-    /// whether the command has a past schema. A message of a higher version is [`Held`].
+    /// whether the command has a past schema. A message of a higher version is [`LeftAtSource`].
     fn version_of(
         &self,
         message: &BrokerMessage,
@@ -224,7 +224,7 @@ impl Inbox {
             return match named.parse::<u32>() {
                 Ok(version) if version <= current => Ok(version),
                 Ok(version) => {
-                    Err(Held(format!("`{command}` has version {version}, and {}", supported()))
+                    Err(LeftAtSource(format!("`{command}` has version {version}, and {}", supported()))
                         .into())
                 }
                 Err(_) => Err(format!("its version is unknown: {}", supported()).into()),
@@ -323,7 +323,7 @@ fn encode<C: Command>(command: &C) -> Result<EncodedCommand, MapError> {
         // reports whether there were any.
         let (_, fields) = with_blank_passwords(|| encoded::<C::Format, _>(command));
         if fields.has_password {
-            Held(HAS_PASSWORD.to_owned()).into()
+            LeftAtSource(HAS_PASSWORD.to_owned()).into()
         } else {
             fault.message().into()
         }
@@ -354,16 +354,16 @@ fn decode<C: Command>(inbox: &Inbox, message: &BrokerMessage) -> Result<C, MapEr
     if checks_fields {
         CommandSchemas::of::<C>()
             .check_whole(version, &payload)
-            .map_err(|fault| held_for(&fault))?;
+            .map_err(|fault| leave_at_source(&fault))?;
     }
     Ok(command)
 }
 
-/// Holds `message` if its body has a value that `C` would drop.
+/// Leaves `message` at its source if its body has a value that `C` would drop.
 fn check_fields<C: Command>(message: &BrokerMessage) -> Result<(), MapError> {
     let body = catga_host::without_mark(&message.body);
     match Shape::of::<OwnJson, C>().unread::<OwnJson>(body, C::RETIRED) {
-        Some(field) => Err(held_for(&unread_field(C::NAME, None, &field))),
+        Some(field) => Err(leave_at_source(&unread_field(C::NAME, None, &field))),
         None => Ok(()),
     }
 }
@@ -378,10 +378,10 @@ fn is_plainly_decoded<C: Command>(message: &BrokerMessage, command: &C) -> bool 
 }
 
 /// The error of a message that has a value which this release would drop.
-fn held_for(unread: &Fault) -> MapError {
+fn leave_at_source(unread: &Fault) -> MapError {
     let why = format!(
         "{}; if the producer sends further fields on purpose, add `.ignore_unknown_fields()` to the inbox",
         unread.message()
     );
-    Held(why).into()
+    LeftAtSource(why).into()
 }

@@ -1,10 +1,10 @@
-//! Defines [`HeldEffect`], the stored entry for an effect that a table *holds back*: the table has moved past the
+//! Defines [`UnwrittenEffect`], the stored entry for an effect that a table has left *unwritten*: the table has moved past the
 //! effect without writing its rows.
 //!
-//! There are two kinds of held effect. A *dead letter* is an effect whose fold or SQL statement has failed. A *parked*
-//! effect has not failed, but shares a stream with an earlier held effect, and waits so that the stream's events are
+//! There are two kinds of unwritten effect. A *dead letter* is an effect whose fold or SQL statement has failed. A *parked*
+//! effect has not failed, but shares a stream with an earlier unwritten effect, and waits so that the stream's events are
 //! written in order. For example, if effect 10 on `order/7` fails, effect 12 on `order/7` is parked, while effect 11 on
-//! `order/8` is written as usual. Both kinds stay held until an operator retries or discards the dead letter.
+//! `order/8` is written as usual. Both kinds stay unwritten until an operator retries or discards the dead letter.
 //!
 //! [`DeadLetters`] is the list of these entries, of both kinds. The list is *full* once it has `limits.parked` parked
 //! effects. After that, most newly parked effects get no entry, and are called *unlisted*. A retry or a discard finds
@@ -19,7 +19,7 @@ use super::dead_letters::DeadLetters;
 
 /// An effect whose rows a table has not written: a dead letter or a parked effect.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct HeldEffect {
+pub(super) struct UnwrittenEffect {
     #[prost(uint64, tag = "1")]
     pub(super) offset: u64,
     /// The streams of the effect's events, counting only the events that the table folds. Later effects on these
@@ -60,7 +60,7 @@ pub(super) struct FailedEvent {
     pub(super) at_ms: u64,
 }
 
-impl HeldEffect {
+impl UnwrittenEffect {
     /// Creates the entry for the effect at the offset `at`. `events` are the effect's events that the table folds.
     pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
         let distinct: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
@@ -73,7 +73,7 @@ impl HeldEffect {
     ///
     /// The current transaction removes the entries of the effects that it has written. But unlisted effects after this
     /// one may still be waiting, and only those entries recorded their streams. So this entry inherits `streams`, which
-    /// are those of all held effects up to this one.
+    /// are those of all unwritten effects up to this one.
     pub(super) fn into_resume_point(self, streams: BTreeSet<String>) -> Self {
         Self {
             streams: streams.into_iter().collect(),

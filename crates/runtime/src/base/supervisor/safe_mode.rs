@@ -1,8 +1,5 @@
-//! Lets an operator start a node with all its work items on hold.
-//!
-//! An item may keep a node from running, for example by using up its memory. With `CATGA_HOLD_JOBS=true`, the node
-//! begins no attempt of any item, so that the operator can reach the node and repair the item. The hold lasts until the
-//! process ends.
+//! *Safe mode*: with `CATGA_HOLD_JOBS=true`, a node runs no subscriber, bridge or scheduled work until its process
+//! ends. An operator can then reach the node and repair work that kept it from running, as by using up its memory.
 
 use catga_host::Environment;
 
@@ -12,11 +9,11 @@ use crate::{Finding, FindingCode, StartFault};
 /// on hold without a new release.
 const VARIABLE: &str = "CATGA_HOLD_JOBS";
 
-/// True if the environment asks for the hold.
+/// True if the environment asks for safe mode.
 ///
 /// # Errors
 /// When the variable is set to a value that means neither true nor false.
-pub(crate) fn is_hold_requested(variables: &Environment) -> Result<bool, StartFault> {
+pub(crate) fn is_safe_mode_requested(variables: &Environment) -> Result<bool, StartFault> {
     let invalid =
         |value, why: &str| StartFault::BadOption { option: VARIABLE, value, why: why.to_owned() };
     let value = variables.text(VARIABLE).map_err(|_| invalid(String::new(), "it is no text"))?;
@@ -29,7 +26,7 @@ pub(crate) fn is_hold_requested(variables: &Environment) -> Result<bool, StartFa
     }
 }
 
-/// The finding that reminds operators of the hold.
+/// The finding that reminds operators of safe mode.
 pub(super) fn finding() -> Finding {
     let message = format!(
         "this node runs no subscriber, bridge, send, schedule or saga step: start it without {VARIABLE} after the repair"
