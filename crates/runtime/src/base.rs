@@ -9,7 +9,7 @@
 //! | start and shutdown | [`start_error`], [`late`], [`lifecycle`], [`part`] |
 //! | running background work | [`supervisor`], [`race`] |
 //! | the error of an attempt, and its retry | [`work_error`], [`attempt_failure`], [`retry_hints`], [`dead_letter`] |
-//! | the texts of errors | [`error_texts`], [`error_cause`], [`stored_texts`] |
+//! | the texts of errors | [`error_texts`], [`error_pattern`], [`stored_texts`] |
 //! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
 //! | how recent a read is | [`reads`] |
 //! | the keys that other systems get | [`key_stamps`] |
@@ -22,7 +22,7 @@ pub(crate) mod attempt_failure;
 pub(crate) mod context;
 pub(crate) mod copied_streams;
 pub(crate) mod dead_letter;
-pub(crate) mod error_cause;
+pub(crate) mod error_pattern;
 pub(crate) mod error_texts;
 pub(crate) mod failure_events;
 pub(crate) mod findings;

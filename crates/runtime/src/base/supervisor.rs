@@ -40,9 +40,9 @@ use catga_host::{Backoff, Host};
 use parking_lot::Mutex;
 
 pub(crate) use self::attempt::{Attempt, Interrupted};
-pub(crate) use self::safe_mode::is_safe_mode_requested;
 pub(crate) use self::kind::WorkKind;
 pub(crate) use self::metrics::WorkMetrics;
+pub(crate) use self::safe_mode::is_safe_mode_requested;
 use self::streaks::Streaks;
 pub(crate) use self::streaks::{Setback, Subject};
 use self::suspects::Suspects;

@@ -1,7 +1,7 @@
 //! *Holds* a journal that has gone back, or whose database has: nothing reaches other systems until an operator runs
 //! `resume`. The journal may be a copy beside its original, or lack work that other systems have seen.
 //!
-//! | cause | who imposes the hold |
+//! | reason | who imposes the hold |
 //! |---|---|
 //! | a backup was restored | [`Lineage::record_restore`](super::lineage::Lineage::record_restore) |
 //! | the database with the journal was restored, is a copy, or has lost commits | [`server_check`] |
@@ -36,7 +36,7 @@ pub(crate) const DATABASE_ADVICE: &str = "Sagas may go on whose rows are lost, a
 struct HoldRecord {
     /// What has happened, for operators.
     #[prost(string, tag = "1")]
-    cause: String,
+    reason: String,
 }
 
 /// The latest hold, as a node has read it.
@@ -45,14 +45,14 @@ pub(crate) struct Hold {
     /// Zero if the journal was never held.
     pub(crate) imposed_at: Offset,
     resumed_at: Offset,
-    cause: String,
+    reason: String,
 }
 
 impl Hold {
     pub(super) async fn read(journal: &dyn Journal) -> Result<Self, Fault> {
         let stored = read::<HoldRecord>(journal, &StreamName::from_stored(KEY)).await?;
-        let Some((imposed_at, HoldRecord { cause })) = stored else { return Ok(Self::default()) };
-        Ok(Self { imposed_at, resumed_at: resumed_at(journal).await?, cause })
+        let Some((imposed_at, HoldRecord { reason })) = stored else { return Ok(Self::default()) };
+        Ok(Self { imposed_at, resumed_at: resumed_at(journal).await?, reason })
     }
 
     pub(super) fn lasts(&self) -> bool {
@@ -65,7 +65,7 @@ impl Hold {
         self.resumed_at = self.resumed_at.max(other.resumed_at);
         if self.imposed_at < other.imposed_at {
             self.imposed_at = other.imposed_at;
-            self.cause = other.cause;
+            self.reason = other.reason;
         }
         before != (self.imposed_at, self.resumed_at)
     }
@@ -78,7 +78,7 @@ impl Hold {
                  applications wait until `resume`, and so may scheduled backups. Leave a copy like that. \
                  If this is production, make sure that no former node still runs, cancel the sagas and discard the jobs that must not run again, and then run \
                  `catga resume --at HOST:PORT` with the address and the ADMIN_TOKEN of any node",
-                self.cause
+                self.reason
             ))
         })
     }
@@ -90,15 +90,15 @@ pub(crate) async fn resumed_at(journal: &dyn Journal) -> Result<Offset, Fault> {
     Ok(resumed.map_or(Offset::ZERO, |record| record.offset))
 }
 
-/// Adds the hold to `writes`. `cause` tells operators what has happened.
-pub(crate) fn add_to(writes: &mut Writes, cause: &str) {
-    writes.put(StreamName::from_stored(KEY), encode(&HoldRecord { cause: cause.to_owned() }));
+/// Adds the hold to `writes`. `reason` tells operators what has happened.
+pub(crate) fn add_to(writes: &mut Writes, reason: &str) {
+    writes.put(StreamName::from_stored(KEY), encode(&HoldRecord { reason: reason.to_owned() }));
 }
 
 /// Holds the journal on all nodes, until an operator's next `resume`.
-pub(crate) async fn impose(commands: &Commands, cause: &str) -> Result<(), Fault> {
+pub(crate) async fn impose(commands: &Commands, reason: &str) -> Result<(), Fault> {
     let mut writes = Writes::default();
-    add_to(&mut writes, cause);
+    add_to(&mut writes, reason);
     commit(commands, writes).await
 }
 
@@ -115,6 +115,6 @@ mod tests {
 
     #[test]
     fn the_stored_record_keeps_its_bytes() {
-        assert_eq!(&encode(&HoldRecord { cause: "why".to_owned() })[..], b"\x01\x0a\x03why");
+        assert_eq!(&encode(&HoldRecord { reason: "why".to_owned() })[..], b"\x01\x0a\x03why");
     }
 }

@@ -66,7 +66,8 @@ impl PeerEffects {
 
         let guarded = self.shields.take(from, &effect);
         let own_shield = guarded.as_ref().and_then(|guarded| guarded.shield());
-        if let Some(delay) = commands.committer.shields.wait(&effect.events, own_shield, call.until) {
+        if let Some(delay) = commands.committer.shields.wait(&effect.events, own_shield, call.until)
+        {
             delay.await;
         }
 

@@ -20,10 +20,10 @@ mod all_views;
 mod catching_up;
 mod declared_events;
 mod guard;
-mod shields;
 mod list_tags;
 mod own_events;
 mod reach;
+mod shields;
 mod turn;
 
 use std::sync::{Arc, OnceLock};
@@ -37,8 +37,8 @@ pub(crate) use self::declared_events::DeclaredEvents;
 pub(crate) use self::guard::{
     CONTENTION_REMEDY, Guards, check_required, incomplete_view, note_condition, note_stream,
 };
-pub(crate) use self::shields::{Shield, ShieldNumber, Shields};
 pub(crate) use self::reach::ViewReach;
+pub(crate) use self::shields::{Shield, ShieldNumber, Shields};
 pub(crate) use self::turn::{Contest, Turn};
 use crate::base::race::yield_now;
 

@@ -242,7 +242,8 @@ impl Releases {
             return Some(fault.message().to_owned());
         }
         let assessment = self.assessment(self.node.journal.term())?;
-        let blocked = assessment.blocked.iter().find(|blocked| !self.is_registered(&blocked.schema))?;
+        let blocked =
+            assessment.blocked.iter().find(|blocked| !self.is_registered(&blocked.schema))?;
         Some(blocked.to_string())
     }
 

@@ -24,7 +24,7 @@ use super::progress::{self, Progress};
 use super::stored::StoredJob;
 use super::{JobRuntime, PREFIX, SendSchedule};
 use crate::Listing;
-use crate::base::error_cause::cause;
+use crate::base::error_pattern::pattern;
 use crate::base::unknown_name::check_known;
 use crate::sagas::SagaName;
 use crate::scheduler::downtime::Downtimes;
@@ -91,7 +91,7 @@ pub struct SendStatus {
 impl SendStatus {
     /// The last error without numbers, ids and quoted parts. Jobs with the same cause probably need the same remedy.
     pub fn cause(&self) -> Option<String> {
-        self.last_error.as_deref().map(cause)
+        self.last_error.as_deref().map(pattern)
     }
 }
 

@@ -10,7 +10,7 @@ use catga_vocabulary::Offset;
 
 use crate::Node;
 use crate::base::context::NodeContext;
-use crate::base::error_cause::cause;
+use crate::base::error_pattern::pattern;
 use crate::base::error_texts::shortened;
 use crate::base::telemetry::{
     Contention, HotStream, HotStreams, NodeProfile, NotedCommands, SlowCommands,
@@ -70,7 +70,7 @@ impl<'n> Performance<'n> {
     /// The `text` of an error without numbers, ids and quoted parts. Errors with the same cause probably need the same
     /// remedy. The result may still contain data.
     pub fn cause_of(text: &str) -> String {
-        cause(&shortened(text))
+        pattern(&shortened(text))
     }
 
     /// The period that the counts of [`hot_streams`](Self::hot_streams) cover: about a minute, or less if recording has

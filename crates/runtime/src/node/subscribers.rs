@@ -32,7 +32,8 @@ impl Node {
     /// As [`resume_subscriber`](Self::resume_subscriber), but only if the subscriber is
     /// [paused at](SubscriberStatus::paused_at) `event`.
     pub fn resume_subscriber_at(&self, name: &str, event: HistoryCursor) -> bool {
-        !self.0.context.supervisor.is_in_safe_mode() && self.subscriber_admin().resume_at(name, event)
+        !self.0.context.supervisor.is_in_safe_mode()
+            && self.subscriber_admin().resume_at(name, event)
     }
 
     /// Resumes a subscriber that is paused at an event, without delivering that event. Returns false if no subscriber

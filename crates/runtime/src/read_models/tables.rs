@@ -52,7 +52,6 @@ mod fence;
 mod fold_runner;
 #[cfg(test)]
 mod fuzz;
-mod unwritten_effect;
 mod inspection;
 mod lag_limit;
 mod notes;
@@ -66,6 +65,7 @@ mod requests;
 mod state;
 mod stop;
 mod transaction;
+mod unwritten_effect;
 mod varying_sql;
 pub(crate) mod watch;
 

@@ -3,7 +3,7 @@
 use catga_vocabulary::{Position, StreamName, Timestamp};
 
 use super::id::LetterId;
-use crate::base::error_cause::cause;
+use crate::base::error_pattern::pattern;
 
 /// Work that has failed for good, and waits for a retry or a discard. [`Letters`](crate::Letters) lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Letter {
     ///
     /// `connection refused (os error 111)` becomes `connection refused (os error #)`.
     pub fn cause(&self) -> String {
-        cause(&self.error)
+        pattern(&self.error)
     }
 }
 

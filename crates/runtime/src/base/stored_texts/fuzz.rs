@@ -8,7 +8,7 @@ fn no_wording_breaks_the_format_of_a_stored_text() {
         let parts = [WAIT, " ms)", QUOTE, "`", "@", "7", "é", "overloaded", " was cancelled"];
         let part = |byte: &u8| parts[usize::from(*byte) % parts.len()];
         let words: String = input.iter().map(part).collect();
-        crate::base::error_cause::cause(&(words.clone() + &String::from_utf8_lossy(input)));
+        crate::base::error_pattern::pattern(&(words.clone() + &String::from_utf8_lossy(input)));
         assert!(split_message_name(&words).is_none_or(|(name, _)| words.starts_with(name)));
         assert!(
             split_name(&words)

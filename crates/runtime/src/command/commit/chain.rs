@@ -22,7 +22,9 @@ impl Committer {
         &self,
         effects: Vec<InternalEffect<'_>>,
     ) -> Result<bool, Fault> {
-        let delay = effects.iter().find_map(|effect| self.shields.wait(&effect.events, None, Duration::MAX));
+        let delay = effects
+            .iter()
+            .find_map(|effect| self.shields.wait(&effect.events, None, Duration::MAX));
         if let Some(delay) = delay {
             delay.await;
         }

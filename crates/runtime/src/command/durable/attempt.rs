@@ -163,7 +163,9 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let shields = &path.commands.committer.shields;
         let own_shield = self.reader.shield;
         let until = self.run.call.until;
-        if let Some(delay) = tx.with_staged(|staged| shields.wait(&staged.events, own_shield, until)) {
+        if let Some(delay) =
+            tx.with_staged(|staged| shields.wait(&staged.events, own_shield, until))
+        {
             self.was_delayed = true;
             self.reader.announce_wait();
             delay.await;

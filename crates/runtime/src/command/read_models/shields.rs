@@ -143,7 +143,8 @@ impl Shield {
     pub(crate) fn renew(&self, conditions: &[Condition]) -> bool {
         let now = self.shields.node.host.now();
         let mut table = self.shields.table.lock();
-        let Some(shield) = table.open.get_mut(&self.number).filter(|shield| shield.until > now) else {
+        let Some(shield) = table.open.get_mut(&self.number).filter(|shield| shield.until > now)
+        else {
             return false;
         };
         shield.conditions = conditions.to_vec();

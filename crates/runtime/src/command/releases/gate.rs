@@ -65,7 +65,8 @@ impl Releases {
             }
         };
         // Another node may have registered a schema since the assessment.
-        let still_blocked = assessment.blocked.iter().filter(|blocked| !self.is_registered(&blocked.schema));
+        let still_blocked =
+            assessment.blocked.iter().filter(|blocked| !self.is_registered(&blocked.schema));
         still_blocked.map(warning).collect()
     }
 }

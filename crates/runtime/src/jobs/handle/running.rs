@@ -64,8 +64,8 @@ impl Sends<'_> {
 
         // `CATGA_HOLD_JOBS` counts only if this node is the one that runs the job. A node cannot know whether another
         // node was started with that setting, and must assume that it was not.
-        let is_held_here =
-            commands.node.supervisor.is_in_safe_mode() && commands.balancer.owns(Workload::Sends(command));
+        let is_held_here = commands.node.supervisor.is_in_safe_mode()
+            && commands.balancer.owns(Workload::Sends(command));
         Ok(is_long_paused
             || is_paused_from_start
             || is_held_here

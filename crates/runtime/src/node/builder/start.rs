@@ -204,10 +204,11 @@ impl UntypedBuilder {
         let handled_by = std::mem::take(&mut assembly.handled_by);
         assembly.wiring.check_contracts(|message| handled_by.contains_key(&message));
 
-        let is_in_safe_mode = is_safe_mode_requested(&Environment::of_process()).unwrap_or_else(|fault| {
-            assembly.wiring.faults.push(fault);
-            false
-        });
+        let is_in_safe_mode =
+            is_safe_mode_requested(&Environment::of_process()).unwrap_or_else(|fault| {
+                assembly.wiring.faults.push(fault);
+                false
+            });
 
         let mut faults = std::mem::take(&mut assembly.wiring.faults);
         faults.append(&mut assembly.wiring.declared.faults);

@@ -50,7 +50,8 @@ impl UnstartedWork {
     pub(super) async fn check(&mut self, node: &NodeContext, is_journal_held: bool) {
         // Check only on a follower, since a leader starts the work itself. Also skip a node that was started with
         // CATGA_HOLD_JOBS, or whose journal is held: no work is expected to start.
-        let relies_on_leader = !node.runs_here() && !node.supervisor.is_in_safe_mode() && !is_journal_held;
+        let relies_on_leader =
+            !node.runs_here() && !node.supervisor.is_in_safe_mode() && !is_journal_held;
         let now = node.host.now();
 
         let mut findings = Vec::new();

@@ -229,8 +229,7 @@ impl CopySource {
     /// Drops the copies that have been idle for [`IDLE_MAX`] and do not delay forgetting.
     pub(super) fn drop_unused(&self) {
         let now = self.node.host.now();
-        let is_unused =
-            |copy: &ViewCopy| now >= copy.used_at + IDLE_MAX && !copy.is_pinned(now);
+        let is_unused = |copy: &ViewCopy| now >= copy.used_at + IDLE_MAX && !copy.is_pinned(now);
         let unused = self.take_copies(&is_unused);
         if !unused.is_empty() {
             // Close the files on a background thread. If a file has been deleted, closing it frees its disk space,

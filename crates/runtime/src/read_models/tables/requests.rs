@@ -10,8 +10,8 @@ use catga_journal::Journal;
 use catga_vocabulary::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use parking_lot::Mutex;
 
-use super::unwritten_effect::UnwrittenEffect;
 use super::state::TableDefinition;
+use super::unwritten_effect::UnwrittenEffect;
 use crate::base::dead_letter::own_event;
 
 /// The category of the request streams. Each stream's key is the name of its table.

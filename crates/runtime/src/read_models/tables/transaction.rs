@@ -21,8 +21,8 @@ use self::unparking::Unparked;
 use super::batch::{Batch, FoldStep};
 use super::dead_letters::{Change, DeadLetters, UnwrittenCounts};
 use super::fold_runner::FoldRunner;
-use super::unwritten_effect::{FailedEvent, UnwrittenEffect};
 use super::requests::{RecordedRequest, Request};
+use super::unwritten_effect::{FailedEvent, UnwrittenEffect};
 use crate::command::Commands;
 
 /// A dead letter's error text is cut to this many characters.

@@ -8,7 +8,7 @@ use catga_vocabulary::Timestamp;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::error_cause::cause;
+use crate::base::error_pattern::pattern;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::stored_texts;
 use crate::base::stored_texts::NameInReason;
@@ -137,7 +137,7 @@ impl SagaSummary {
             return Some(Trouble { state: self.state.as_str(), cause: cause_of_blocker(reason) });
         }
         let failures = self.failures.as_ref()?;
-        Some(Trouble { state: "failing", cause: cause(&failures.last_error) })
+        Some(Trouble { state: "failing", cause: pattern(&failures.last_error) })
     }
 
     /// A hash that is equal for the sagas of one command that have the same trouble and the same code.
@@ -158,7 +158,7 @@ fn cause_of_blocker(reason: &str) -> String {
     let Some(NameInReason { before, name, after, is_compensation }) =
         stored_texts::split_name(reason)
     else {
-        return cause(reason);
+        return pattern(reason);
     };
 
     // Mask each dot-separated part on its own. Otherwise `charge.v2` and `refund.v2` would both be masked whole, as
@@ -176,7 +176,7 @@ fn cause_of_blocker(reason: &str) -> String {
 
 /// As [`cause`], but keeps the blanks at both ends of `text`.
 fn masked(text: &str) -> String {
-    text.replacen(text.trim(), &cause(text), 1)
+    text.replacen(text.trim(), &pattern(text), 1)
 }
 
 /// The names of the operators' requests that apply to the saga with this `record`.

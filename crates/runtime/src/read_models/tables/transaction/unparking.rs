@@ -30,9 +30,9 @@ use super::{Transaction, is_same_effect, offset_of};
 use crate::base::race::yield_now;
 use crate::read_models::tables::batch::{BYTES_MAX, EVENTS_MAX};
 use crate::read_models::tables::dead_letters::Change;
-use crate::read_models::tables::unwritten_effect::UnwrittenEffect;
 use crate::read_models::tables::projector::PAGE;
 use crate::read_models::tables::requests::Request;
+use crate::read_models::tables::unwritten_effect::UnwrittenEffect;
 
 /// Counts the formerly held effects that a transaction has folded, in order to limit the transaction's size.
 #[derive(Default)]
@@ -108,7 +108,8 @@ impl Transaction<'_> {
         let commands = self.commands;
         let journal = &*commands.node.journal;
         let filter = self.fold_runner.table.provenance.filter();
-        let may_be_forgotten = |effect: &UnwrittenEffect| effect.offset <= journal.forgotten_upto().0;
+        let may_be_forgotten =
+            |effect: &UnwrittenEffect| effect.offset <= journal.forgotten_upto().0;
         while after < at {
             let mut page = commands.releases.page(journal, after, &filter, PAGE).await?;
             page.events.retain(|event| offset_of(event) < at);
@@ -166,7 +167,8 @@ impl Transaction<'_> {
         request: Option<Request>,
         at: Offset,
     ) -> Result<(), Fault> {
-        let after = self.unwritten_lists().iter().find_map(|list| list.complete_upto()).unwrap_or(at);
+        let after =
+            self.unwritten_lists().iter().find_map(|list| list.complete_upto()).unwrap_or(at);
         let is_needed = |event: &RecordedEvent| {
             let is_discarded = request
                 .is_some_and(|request| request.is_discard && request.effect == offset_of(event));
@@ -205,8 +207,8 @@ impl Transaction<'_> {
         }
 
         let is_retried = own_request.is_some();
-        let is_unblocked =
-            effect.failure.is_none() && !effect.streams.iter().any(|stream| self.is_blocked(stream));
+        let is_unblocked = effect.failure.is_none()
+            && !effect.streams.iter().any(|stream| self.is_blocked(stream));
         if is_retried || is_unblocked {
             // Read the effect's events. A page never splits an effect, so a limit of one event returns them all. If the
             // effect is forgotten, the page has a later effect instead, which `retain` drops.

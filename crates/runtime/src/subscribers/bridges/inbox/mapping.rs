@@ -223,10 +223,11 @@ impl Inbox {
             let supported = || format!("this release supports versions up to {current}");
             return match named.parse::<u32>() {
                 Ok(version) if version <= current => Ok(version),
-                Ok(version) => {
-                    Err(LeftAtSource(format!("`{command}` has version {version}, and {}", supported()))
-                        .into())
-                }
+                Ok(version) => Err(LeftAtSource(format!(
+                    "`{command}` has version {version}, and {}",
+                    supported()
+                ))
+                .into()),
                 Err(_) => Err(format!("its version is unknown: {}", supported()).into()),
             };
         }

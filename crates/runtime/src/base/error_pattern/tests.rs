@@ -1,9 +1,9 @@
-//! Tests which errors share a cause. In the templates, `§` marks the part in which two errors differ.
+//! Tests which errors share a pattern. In the templates, `§` marks the part in which two errors differ.
 
-use super::cause;
+use super::pattern;
 
 #[test]
-fn a_cause_reads_like_its_error() {
+fn a_pattern_reads_like_its_error() {
     for (error, expected) in [
         ("connection refused (os error 111)", "connection refused (os error #)"),
         ("order 01a2a044-0f57-7336 isn't there", "order # isn't there"),
@@ -17,13 +17,13 @@ fn a_cause_reads_like_its_error() {
         ("an open \" quote", "an open \" quote"),
         ("", ""),
     ] {
-        assert_eq!(cause(error), expected);
+        assert_eq!(pattern(error), expected);
     }
-    assert!(cause(&("ä".repeat(500) + ": timed out")).ends_with("timed out"));
+    assert!(pattern(&("ä".repeat(500) + ": timed out")).ends_with("timed out"));
 }
 
 #[test]
-fn errors_that_differ_in_a_value_have_one_cause() {
+fn errors_that_differ_in_a_value_have_one_pattern() {
     for (error, one, other) in [
         ("554 5.7.1 <§>: Relay access denied", "ann@example.com", "b.o'neil+7@mail.example.org"),
         ("no mailbox §.", "zoë@example.com", "bo@example.com"),
@@ -42,12 +42,12 @@ fn errors_that_differ_in_a_value_have_one_cause() {
         (r#"{"message":"no user \"§\"","user":"§"}"#, "ann", "bo"),
         ("订单§不存在", "1014", "7"),
     ] {
-        assert_eq!(cause(&error.replace('§', one)), cause(&error.replace('§', other)));
+        assert_eq!(pattern(&error.replace('§', one)), pattern(&error.replace('§', other)));
     }
 }
 
 #[test]
-fn errors_that_need_different_remedies_have_different_causes() {
+fn errors_that_need_different_remedies_have_different_patterns() {
     for (error, one, other) in [
         ("the partner answered §", "410", "503"),
         ("HTTP §", "410", "503"),
@@ -63,15 +63,15 @@ fn errors_that_need_different_remedies_have_different_causes() {
         ("v1::Error::§", "Gone", "Busy"),
         ("订单1014§", "不存在", "已取消"),
     ] {
-        assert_ne!(cause(&error.replace('§', one)), cause(&error.replace('§', other)));
+        assert_ne!(pattern(&error.replace('§', one)), pattern(&error.replace('§', other)));
     }
 }
 
 #[test]
-fn any_text_has_a_cause() {
+fn any_text_has_a_pattern() {
     let parts = ["\"", "'", "“", "”", "\\", "/", ":", "://", ".", "@", "é", "7", "长", "error:"];
     for number in 0..parts.len().pow(4) {
         let part = |place| parts[number / parts.len().pow(place) % parts.len()];
-        assert!(!cause(&String::from_iter((0..4).map(part))).is_empty());
+        assert!(!pattern(&String::from_iter((0..4).map(part))).is_empty());
     }
 }

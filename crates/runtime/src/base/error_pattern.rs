@@ -1,7 +1,8 @@
-//! Reduces the text of an error to its *cause*, by masking the values that differ from item to item.
+//! Reduces the text of an error to its *pattern*, by masking the values that differ from item to item. Operators
+//! see a pattern under the name "cause".
 //!
 //! For example, `order 17 isn't there` and `order 18 isn't there` both become `order # isn't there`. Operators see
-//! failed items grouped by cause, and repair a whole group at once. So the cause keeps the details that may call for a
+//! failed items grouped by pattern, and repair a whole group at once. So the pattern keeps the details that may call for a
 //! different repair: a status code, the host of a URL, the name of a column, and the message of a nested error.
 
 #[cfg(test)]
@@ -34,7 +35,7 @@ struct Quoted<'t> {
 }
 
 /// Returns `error` with `#` in place of numbers, ids and addresses, and `…` in place of paths and quoted values.
-pub(crate) fn cause(error: &str) -> String {
+pub(crate) fn pattern(error: &str) -> String {
     let mut kept = String::new();
     let mut rest = error.trim();
     // Each round consumes a quoted text, a word, or one other character.
@@ -61,12 +62,12 @@ pub(crate) fn cause(error: &str) -> String {
     kept
 }
 
-/// What the cause keeps of the text within `quoted`, which follows the text `before`.
+/// What the pattern keeps of the text within `quoted`, which follows the text `before`.
 fn masked_quote(before: &str, quoted: &Quoted<'_>) -> String {
     let is_json_key = ends_with_any(before, &["{", ","]) && quoted.after.starts_with(':');
     if is_json_key || ends_with_any(before, BEFORE_ERROR) {
         // Keep the words, and mask only the values among them. Nested quotes are escaped, so unescape them first.
-        cause(&quoted.inner.replace("\\\"", "\""))
+        pattern(&quoted.inner.replace("\\\"", "\""))
     } else if ends_with_any(before, BEFORE_NAME) {
         quoted.inner.to_owned()
     } else {
@@ -100,7 +101,7 @@ fn word_length(text: &str) -> usize {
     word.trim_end_matches(['.', ':']).len()
 }
 
-/// What the cause keeps of a word, an address, a path or a URL.
+/// What the pattern keeps of a word, an address, a path or a URL.
 fn masked_word(word: &str) -> String {
     // A URL keeps its scheme and its host, and loses its credentials, its path and its query.
     if let Some((scheme, rest)) = word.split_once("://") {
