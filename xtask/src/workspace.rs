@@ -33,8 +33,8 @@ pub(crate) struct Member {
     pub(crate) path: String,
     /// The text of its `Cargo.toml`.
     pub(crate) manifest: String,
-    /// Its dependencies, without dev and build dependencies.
-    pub(crate) imports: Vec<Import>,
+    /// The packages that it depends on, without dev and build dependencies.
+    pub(crate) imports: Vec<String>,
     pub(crate) targets: Vec<Target>,
 }
 
@@ -52,14 +52,6 @@ pub(crate) enum Kind {
     Library,
     Bin,
     Test,
-}
-
-/// A dependency of a crate.
-#[derive(Debug)]
-pub(crate) struct Import {
-    pub(crate) package: String,
-    /// Its name in the manifest.
-    pub(crate) key: String,
 }
 
 impl Workspace {
@@ -104,17 +96,14 @@ impl Member {
         let at = &package.manifest_path;
         let manifest =
             fs::read_to_string(at).with_context(|| format!("cannot read {}", at.display()))?;
-        let imports = package.dependencies.into_iter().filter(|it| it.kind.is_none()).map(|it| {
-            let key = it.rename.unwrap_or_else(|| it.name.clone());
-            Import { package: it.name, key }
-        });
+        let imports = package.dependencies.into_iter().filter(|import| import.kind.is_none());
         Ok(Self {
             targets: package.targets.into_iter().filter_map(Target::read).collect(),
             name: package.name,
             is_published: package.publish.is_none_or(|registries| !registries.is_empty()),
             path: relative(root, at),
             manifest,
-            imports: imports.collect(),
+            imports: imports.map(|import| import.name).collect(),
         })
     }
 }
@@ -166,8 +155,6 @@ struct PackageTarget {
 #[derive(Debug, Deserialize)]
 struct Dependency {
     name: String,
-    /// The key in the manifest, if that has `package = …`.
-    rename: Option<String>,
     /// `None` for normal dependencies, otherwise `dev` or `build`.
     kind: Option<String>,
 }
@@ -181,9 +168,9 @@ mod tests {
         let workspace = Workspace::load().unwrap();
         let us = workspace.members.iter().find(|member| member.name == "xtask").unwrap();
         assert_eq!(us.path, "xtask/Cargo.toml");
-        assert!(us.imports.iter().any(|it| it.package == "anyhow"), "{:?}", us.imports);
+        assert!(us.imports.iter().any(|it| it == "anyhow"), "{:?}", us.imports);
         let facade = workspace.members.iter().find(|member| member.name == "catga").unwrap();
-        assert!(facade.imports.iter().all(|it| it.package != "proptest"), "{:?}", facade.imports);
+        assert!(facade.imports.iter().all(|it| it != "proptest"), "{:?}", facade.imports);
     }
 
     #[test]
@@ -195,17 +182,9 @@ mod tests {
         assert!(private.iter().any(|it| it.name == "xtask"));
         for member in published {
             for import in &member.imports {
-                let is_private = private.iter().any(|it| it.name == import.package);
-                assert!(!is_private, "{} imports {}", member.name, import.package);
+                let is_private = private.iter().any(|it| it.name == *import);
+                assert!(!is_private, "{} imports {import}", member.name);
             }
         }
-    }
-
-    #[test]
-    fn a_renamed_import_has_its_package_and_its_key() {
-        let workspace = Workspace::load().unwrap();
-        let facade = workspace.members.iter().find(|member| member.name == "catga").unwrap();
-        let import = facade.imports.iter().find(|it| it.key == "catga-vocabulary").unwrap();
-        assert_eq!(import.package, "catga-vocabulary");
     }
 }

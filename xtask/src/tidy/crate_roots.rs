@@ -8,9 +8,6 @@ use super::{
     items::{Item, is_punct, items, words},
 };
 
-/// The line count above which the modules should be grouped.
-const LONG: usize = 80;
-
 pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
     rust.iter().filter(|rust| rust.file.path.ends_with("src/lib.rs")).flat_map(of).collect()
 }
@@ -21,19 +18,7 @@ fn of(rust: &RustFile<'_>) -> Vec<Finding> {
     // Functions of procedural macros must be in `lib.rs` and need their imports.
     let macros = items.iter().any(is_procedural_macro);
     let faults = items.iter().filter_map(|item| fault(item, macros));
-    let mut findings: Vec<_> =
-        faults.map(|(line, what, remedy)| Finding::error(path, line, what, remedy)).collect();
-
-    let lines = rust.file.text.lines().filter(|line| !line.starts_with("//!")).count();
-    if lines > LONG {
-        findings.push(Finding::warning(
-            path,
-            1,
-            format!("`lib.rs` has {lines} lines"),
-            "group the modules or export less",
-        ));
-    }
-    findings
+    faults.map(|(line, what, remedy)| Finding::error(path, line, what, remedy)).collect()
 }
 
 /// Line, error and remedy.
@@ -127,14 +112,6 @@ mod tests {
                     pub fn event(input: TokenStream) -> TokenStream { f(input) }\n";
         assert_eq!(found(text), [""; 0]);
         assert_eq!(found(&format!("{text}fn f() {{}}\n")).len(), 1);
-    }
-
-    #[test]
-    fn long_lib_without_documentation_lines_is_a_warning() {
-        assert_eq!(found(&"//! Doc.\n".repeat(200)), [""; 0]);
-        let found = found(&"mod a;\n".repeat(81));
-        assert_eq!(found.len(), 1);
-        assert!(found[0].contains("warning: "), "{found:?}");
     }
 
     #[test]

@@ -11,14 +11,15 @@ pub(super) fn check(members: &[Member], rules: &[Rule]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for member in members {
         for rule in rules.iter().filter(|rule| is_about(rule, member)) {
-            let forbidden = member.imports.iter().filter(|import| {
-                rule.never.iter().any(|patterns| matches(patterns, &import.package))
-            });
+            let forbidden = member
+                .imports
+                .iter()
+                .filter(|import| rule.never.iter().any(|patterns| matches(patterns, import)));
             findings.extend(forbidden.map(|import| {
                 Finding::error(
                     &member.path,
-                    line_of(&import.key, &member.manifest),
-                    format!("{} imports {} ({})", member.name, import.package, rule.why),
+                    line_of(import, &member.manifest),
+                    format!("{} imports {import} ({})", member.name, rule.why),
                     "remove the dependency, or move the code to a crate that may have it",
                 )
             }));
@@ -46,7 +47,7 @@ fn fits(pattern: &str, name: &str) -> bool {
     }
 }
 
-/// Returns the line of the key of a dependency in a manifest, or the first line if it is not found.
+/// Returns the line of a dependency in a manifest, or the first line if it is not found.
 fn line_of(dependency: &str, manifest: &str) -> usize {
     let is_here = |line: &str| {
         let line = line.trim_start();
@@ -61,7 +62,6 @@ fn line_of(dependency: &str, manifest: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::{super::rules::RULES, *};
-    use crate::workspace::Import;
 
     fn member(name: &str, path: &str, import: &str) -> Member {
         Member {
@@ -70,7 +70,7 @@ mod tests {
             is_published: true,
             path: path.to_owned(),
             manifest: format!("[package]\n\n[dependencies]\n{import}.workspace = true\n"),
-            imports: vec![Import { package: import.to_owned(), key: import.to_owned() }],
+            imports: vec![import.to_owned()],
         }
     }
 
@@ -144,13 +144,5 @@ mod tests {
             check(&[member("catga-vocabulary", "crates/vocabulary/Cargo.toml", "tokio")], RULES);
         assert_eq!(found[0].place(), "crates/vocabulary/Cargo.toml:4");
         assert_eq!(line_of("a", "[dependencies.b]\n[dependencies.a]"), 2);
-    }
-
-    #[test]
-    fn renamed_dependency_is_checked_by_its_package_and_found_by_its_key() {
-        let mut http = member("catga-http", "crates/http/Cargo.toml", "catga-raft");
-        http.imports[0].package = "catga-raft".to_owned();
-        let places: Vec<_> = check(&[http], RULES).iter().map(Finding::place).collect();
-        assert_eq!(places, ["crates/http/Cargo.toml:4"]);
     }
 }

@@ -38,6 +38,14 @@ impl File {
         parts.next() == Some("tests.rs") || parts.any(|folder| folder == "tests") || self.is_fuzz()
     }
 
+    /// Returns the folder of its crate if the file is product code: in `crates/*/src` or `fleet/src`, and no test.
+    pub(super) fn product_crate(&self) -> Option<&str> {
+        let (folder, _) = self.path.split_once("/src/")?;
+        let is_product = folder == "fleet"
+            || folder.strip_prefix("crates/").is_some_and(|name| !name.contains('/'));
+        (is_product && !self.is_test()).then_some(folder)
+    }
+
     /// Returns true for a file or directory called `fuzz` in a crate's sources.
     fn is_fuzz(&self) -> bool {
         let below = self.path.strip_prefix("crates/").and_then(|path| path.split_once("/src/"));
@@ -59,7 +67,8 @@ fn visit(root: &Path, folder: &Path, files: &mut Vec<File>) -> Result<()> {
     let failed = || format!("cannot read the folder {}", folder.display());
     for entry in fs::read_dir(folder).with_context(failed)? {
         let entry = entry.with_context(failed)?;
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let name = name.to_string_lossy();
         // Links are skipped: they may leave the repository or form cycles.
         let kind = entry.file_type().with_context(failed)?;
@@ -87,7 +96,8 @@ fn is_skipped(parent: &Path, name: &str) -> bool {
 
 /// Parses all Rust files; a file that cannot be parsed is a finding.
 pub(super) fn rust(files: &[File]) -> (Vec<RustFile<'_>>, Vec<Finding>) {
-    let (mut rust, mut unreadable) = (Vec::new(), Vec::new());
+    let mut rust = Vec::new();
+    let mut unreadable = Vec::new();
     for file in files.iter().filter(|file| file.path.ends_with(".rs")) {
         match file.text.parse() {
             Ok(tokens) => rust.push(RustFile { file, tokens }),

@@ -16,11 +16,6 @@ impl Item {
         self.tokens[0].span().start().line
     }
 
-    /// Returns the first line including attributes and comments.
-    pub(super) fn first_attribute_line(&self) -> usize {
-        self.attributes.first().map_or(self.first_line(), |group| group.span().start().line)
-    }
-
     pub(super) fn is_public(&self) -> bool {
         is_ident(&self.tokens[0], "pub")
     }
@@ -53,7 +48,8 @@ impl Item {
 
 /// Splits a file or the body of a module into its items.
 pub(super) fn items(tokens: TokenStream) -> Vec<Item> {
-    let (mut items, mut item) = (Vec::new(), Item::default());
+    let mut items = Vec::new();
+    let mut item = Item::default();
     let mut trees = tokens.into_iter().peekable();
     while let Some(tree) = trees.next() {
         if item.tokens.is_empty() && is_punct(&tree, '#') {
@@ -65,7 +61,8 @@ pub(super) fn items(tokens: TokenStream) -> Vec<Item> {
             }
             continue;
         }
-        let (semicolon, braces) = (is_punct(&tree, ';'), braced(&tree).is_some());
+        let semicolon = is_punct(&tree, ';');
+        let braces = braced(&tree).is_some();
         if semicolon && item.tokens.is_empty() {
             continue; // A semicolon after braces.
         }
@@ -107,7 +104,7 @@ fn is_parenthesised(tree: &TokenTree) -> bool {
     matches!(tree, TokenTree::Group(group) if group.delimiter() == Delimiter::Parenthesis)
 }
 
-fn braced(tree: &TokenTree) -> Option<TokenStream> {
+pub(super) fn braced(tree: &TokenTree) -> Option<TokenStream> {
     match tree {
         TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => Some(group.stream()),
         _ => None,

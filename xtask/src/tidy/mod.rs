@@ -15,9 +15,9 @@ mod manifests;
 mod manual;
 mod names;
 mod owners;
+mod plain;
 #[rustfmt::skip]
 mod rules;
-mod sizes;
 mod sources;
 
 use anyhow::{Result, bail};
@@ -49,9 +49,8 @@ pub(crate) fn run() -> Result<()> {
         println!("{finding}");
     }
     println!(
-        "{} Rust files, {} lines in the median file, {} errors, {} warnings",
+        "{} Rust files, {} errors, {} warnings",
         report.rust_files,
-        report.median_lines,
         report.errors(),
         report.findings.len() - report.errors()
     );
@@ -65,7 +64,6 @@ pub(crate) fn run() -> Result<()> {
 struct Report {
     findings: Vec<Finding>,
     rust_files: usize,
-    median_lines: usize,
 }
 
 impl Report {
@@ -83,11 +81,10 @@ impl Report {
         findings.extend(crate_roots::check(&rust));
         findings.extend(layers::check(&rust));
         findings.extend(owners::check(&rust));
-        let sizes = sizes::measure(&rust);
-        findings.extend(sizes::check(&sizes));
+        findings.extend(plain::check(&rust));
 
         findings.sort();
-        Self { findings, rust_files: rust.len(), median_lines: sizes::median(&sizes) }
+        Self { findings, rust_files: rust.len() }
     }
 
     fn errors(&self) -> usize {
@@ -98,7 +95,6 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workspace::Import;
 
     #[test]
     fn findings_of_all_rules_are_sorted_by_place() {
@@ -108,12 +104,12 @@ mod tests {
             is_published: true,
             path: "crates/c/Cargo.toml".to_owned(),
             manifest: "[dependencies]\ntokio.workspace = true\n".to_owned(),
-            imports: vec![Import { package: "tokio".to_owned(), key: "tokio".to_owned() }],
+            imports: vec!["tokio".to_owned()],
         };
         let files = [
             File::new("crates/b/src/lib.rs", "//! B.\nfn f() {}\n"),
             File::new("crates/a/src/utils.rs", "fn f() {\n    todo!()\n}\n"),
-            File::new("crates/d/src/a.rs", &"use a;\n".repeat(801)),
+            File::new("crates/d/src/a.rs", "fn f() { a.filter(|_| flag) }"),
             File::new("crates/e/src/a.rs", "\n}\n"),
             File::new("README.md", "[a](missing.md)"),
         ];

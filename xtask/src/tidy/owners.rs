@@ -1,4 +1,4 @@
-//! Warns where it is unclear what owns a job: a type with methods in many files, or a parent module without a summary.
+//! Reports where it is unclear what owns a job: a type with methods in many files, or a parent module without a summary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,45 +10,75 @@ use super::{
     items::{Item, is_ident, is_punct, items},
 };
 
-const FILES_MAX: usize = 5;
+const FILES_MAX: usize = 3;
+
+/// What one crate has under the name of a type.
+#[derive(Default)]
+struct Named<'a> {
+    definitions: usize,
+    files_with_methods: BTreeSet<&'a str>,
+}
 
 pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
-    let (mut findings, mut types) = (Vec::new(), BTreeMap::<_, BTreeSet<_>>::new());
-    for rust in rust.iter().filter(|rust| !rust.file.is_test()) {
+    let mut findings = Vec::new();
+    let mut types = BTreeMap::<_, Named<'_>>::new();
+    for rust in rust {
+        let Some(folder) = rust.file.product_crate() else { continue };
         let path = rust.file.path.as_str();
-        let in_library = path.split_once("/src/").filter(|_| path.starts_with("crates/"));
-        let Some((package, _)) = in_library else { continue };
         let items = items(rust.tokens.clone());
-        for name in items.iter().filter_map(type_with_methods) {
-            types.entry((package, name)).or_default().insert(path);
+        for name in items.iter().filter_map(defined_type) {
+            types.entry((folder, name)).or_default().definitions += 1;
         }
-        let is_child =
-            |it: &Item| it.keyword() == "mod" && it.body().is_none() && !it.is_test_module();
+        for name in items.iter().filter_map(type_with_methods) {
+            types.entry((folder, name)).or_default().files_with_methods.insert(path);
+        }
+        let is_child = |item: &Item| {
+            item.keyword() == "mod" && item.body().is_none() && !item.is_test_module()
+        };
         if items.iter().any(is_child) && !rust.file.text.starts_with("//!") {
             let remedy = "begin it with `//!`: what it does, and which child does what";
             findings.push(Finding::warning(path, 1, "a parent module has no summary", remedy));
         }
     }
-    for ((_, name), files) in types.iter().filter(|(_, files)| files.len() > FILES_MAX) {
-        let what = format!("`{name}` has methods in {} files, over {FILES_MAX}", files.len());
-        findings
-            .extend(files.first().map(|it| Finding::warning(it, 1, what, "split it by its state")));
+    for ((_, name), named) in types {
+        let files = Vec::from_iter(named.files_with_methods);
+        // Tokens do not show to which of several types with one name an `impl` belongs.
+        if named.definitions <= 1 && files.len() > FILES_MAX {
+            let what =
+                format!("`{name}` has methods in over {FILES_MAX} files: {}", files.join(", "));
+            let remedy = "merge the files, or give one of its jobs a type of its own";
+            findings.push(Finding::error(files[0], 1, what, remedy));
+        }
     }
     findings
 }
 
-/// The type of an `impl` block that implements no trait.
-fn type_with_methods(item: &Item) -> Option<String> {
-    let mut depth = 0;
-    let mut outside_generics =
-        item.tokens.iter().take_while(|it| !is_ident(it, "where")).filter(|tree| {
-            depth += i32::from(is_punct(tree, '<')) - i32::from(is_punct(tree, '>'));
-            depth == 0 && matches!(tree, TokenTree::Ident(_))
-        });
-    match [(); 3].map(|()| outside_generics.next()) {
-        [Some(keyword), Some(name), None] if is_ident(keyword, "impl") => Some(name.to_string()),
-        _ => None,
+fn defined_type(item: &Item) -> Option<String> {
+    let keyword = item.keyword();
+    if !["struct", "enum", "union"].contains(&keyword.as_str()) {
+        return None;
     }
+    item.tokens.iter().skip_while(|tree| !is_ident(tree, &keyword)).nth(1).map(ToString::to_string)
+}
+
+/// The type of an `impl` block that implements no trait, without its path.
+fn type_with_methods(item: &Item) -> Option<String> {
+    if item.keyword() != "impl" {
+        return None;
+    }
+    let mut name = None;
+    let mut depth = 0;
+    for (before, tree) in item.tokens.iter().zip(&item.tokens[1..]) {
+        let closes = is_punct(tree, '>') && !is_punct(before, '-');
+        depth += i32::from(is_punct(tree, '<')) - i32::from(closes);
+        match tree {
+            TokenTree::Ident(word) if depth == 0 && word == "for" => return None,
+            TokenTree::Ident(word) if depth == 0 && word == "where" => break,
+            TokenTree::Ident(word) if depth == 0 => name = Some(word.to_string()),
+            _ => {}
+        }
+    }
+    name
 }
 
 #[cfg(test)]
@@ -56,23 +86,35 @@ mod tests {
     use super::super::files::{self, File};
     use super::*;
 
-    fn warnings(count: usize, text: &str) -> usize {
+    /// The findings in a crate of `count` files with this text.
+    fn found(count: usize, text: &str) -> Vec<Finding> {
         let file = |number| File::new(&format!("crates/a/src/f{number}.rs"), text);
-        check(&files::rust(&(0..count).map(file).collect::<Vec<_>>()).0).len()
+        check(&files::rust(&(0..count).map(file).collect::<Vec<_>>()).0)
     }
 
     #[test]
-    fn a_type_has_methods_in_at_most_five_files() {
-        for text in ["impl Node {} impl Node {}", "impl<B: Into<C>> Builder<B> where B: Send {}"] {
-            assert_eq!([5, 6].map(|count| warnings(count, text)), [0, 1], "{text}");
+    fn a_type_has_methods_in_at_most_three_files() {
+        for text in [
+            "impl Node {} impl Node {}",
+            "impl crate::Node {}",
+            "impl<B: Into<C>> Builder<B> where B: Send {}",
+            "impl<F: for<'a> Fn(&'a u8) -> u8> Map<F> {}",
+        ] {
+            assert_eq!(found(3, text), [], "{text}");
+            assert!(matches!(&found(4, text)[..], [only] if only.is_error()), "{text}");
         }
-        assert_eq!(warnings(6, "impl<T> Debug for Node<T> {}"), 0);
+        assert_eq!(found(4, "impl<T> Debug for Node<T> {}"), []);
+    }
+
+    #[test]
+    fn types_that_share_a_name_are_not_counted_together() {
+        assert_eq!(found(4, "pub(super) struct Reader; impl Reader {}"), []);
     }
 
     #[test]
     fn a_parent_module_has_a_summary() {
-        assert_eq!(warnings(1, "mod a;"), 1);
-        assert_eq!(warnings(1, "//! Owns a.\nmod a;"), 0);
-        assert_eq!(warnings(1, "#[cfg(test)]\nmod tests;"), 0);
+        assert_eq!(found(1, "mod a;").len(), 1);
+        assert_eq!(found(1, "//! Owns a.\nmod a;").len(), 0);
+        assert_eq!(found(1, "#[cfg(test)]\nmod tests;").len(), 0);
     }
 }
