@@ -9,6 +9,7 @@ mod list;
 pub mod monitoring;
 pub mod performance;
 pub mod problem;
+pub mod sagas;
 pub mod schedules;
 
 pub use list::{List, Page};

@@ -124,8 +124,6 @@ pub use outside::{Breaker, Outside, OutsideError, Rate};
 pub use read_models::projections::view_store::ViewStore;
 pub use read_models::states::{List, States};
 #[doc(hidden)]
-pub use sagas::OpenSaga;
-#[doc(hidden)]
 pub use sagas::RecordedCall;
 #[doc(hidden)]
 pub use sagas::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
@@ -140,6 +138,8 @@ pub use sagas::{
     CompensationState, LostStep, SagaAnswer, SagaHandle, SagaState, SagaStatus, SagaSummary, Sagas,
     StepState, StepStatus,
 };
+#[doc(hidden)]
+pub use sagas::{OpenSaga, saga_of_stream};
 pub use scheduler::listing::Listing;
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};

@@ -45,25 +45,25 @@ pub(crate) mod step_slots;
 pub(crate) mod waits;
 mod worker;
 
+pub use catga_operator_api::sagas::{
+    Callee, CompensationState, FailedAttempts, FoundSaga, FoundSagas, SagaAnswer, SagaCount,
+    SagaGroup, SagaGroups, SagaName, SagaRepair, SagaState, SagaSummary, SagasSeen, StepState,
+    StepStatus,
+};
+
 pub use self::operators::causation::OpenSaga;
 pub(crate) use self::operators::causation::result_in;
 pub use self::operators::decoding::{DecodedSagaEvent, PlannedStep};
 pub use self::operators::filter::{SagaFilter, SagaScope};
-pub use self::operators::groups::{SagaCount, SagaGroup, SagaGroups};
 pub use self::operators::handle::{SagaHandle, Sagas};
 pub(crate) use self::operators::run_export::replay_run;
-pub use self::operators::search::{FoundSaga, FoundSagas};
-pub use self::operators::seen::SagasSeen;
-pub use self::operators::status::{SagaAnswer, SagaStatus};
-pub use self::operators::step_status::{StepState, StepStatus};
-pub use self::operators::summary::{SagaName, SagaSummary};
+pub use self::operators::status::SagaStatus;
+pub(crate) use self::operators::summary::saga_named;
+pub use self::operators::summary::saga_of_stream;
 pub(crate) use self::records::id::{PREFIX, SagaId};
 pub(crate) use self::records::record::SagaRecord;
-pub use self::records::record::SagaState;
 pub use self::records::remote_step::LostStep;
 pub(crate) use self::records::remote_step::{FoundStep, has_called, last_answer, lost_steps};
-pub use self::records::run_details::{Callee, FailedAttempts, SagaRepair};
-pub use self::records::run_history::CompensationState;
 pub(crate) use self::runtime::SagaRuntime;
 pub(crate) use self::scheduled::ScheduledSagas;
 pub(crate) use self::start::dispatch::{SagaDispatch, call_saga};

@@ -1,10 +1,9 @@
 //! Shows, cancels and repairs sagas.
 
 mod list;
-#[cfg(test)]
-mod schemas;
 
 use axum::http::Method;
+use catga_operator_api::sagas::SagaRun;
 use catga_runtime::SagaHandle;
 use catga_vocabulary::{Fault, FaultCode};
 use serde::de::IgnoredAny;
@@ -63,7 +62,7 @@ const STATUS: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     query: &[KEY, PRINCIPAL],
     answer: "Its `state`, `reason`, `input`, `steps` and `answer`",
-    reply: Reply::Named(named!(schemas::Run, "CatgaSagaRun")),
+    reply: Reply::Named(named!(SagaRun, "CatgaSagaRun")),
     ..list::OPERATION
 };
 
@@ -159,7 +158,7 @@ async fn status(request: &mut AdminRequest) -> Answer {
         }
         _ => fault,
     };
-    found(&saga(request).await?.status().await.map_err(advise)?)
+    found(&SagaRun::from(saga(request).await?.status().await.map_err(advise)?))
 }
 
 async fn cancel(request: &mut AdminRequest) -> Answer {

@@ -1,6 +1,6 @@
 //! Tells background work from the calls of its principal, by what else its effect has recorded.
 
-use catga_runtime::{Actor, JobSender, Node, SagaName, Trail, Trails};
+use catga_runtime::{Actor, JobSender, Node, Trail, Trails, saga_of_stream};
 use catga_vocabulary::Offset;
 use serde::Serialize;
 
@@ -34,7 +34,7 @@ impl EffectJob {
         }
         let has_cause = effect.metadata.causation.is_some();
         let has = |name: &str| effect.events.iter().any(|event| *event.name == *name);
-        let saga = effect.events.iter().find_map(|it| SagaName::of_stream(it.meta.stream.as_str()));
+        let saga = effect.events.iter().find_map(|it| saga_of_stream(it.meta.stream.as_str()));
         let saga = saga.map(|saga| saga.command);
         let mut deleted = effect.records.iter().filter(|record| record.is_deleted);
         let was_ready = deleted.any(|it| it.key.as_str().starts_with("catga.agenda/send/ready/"));

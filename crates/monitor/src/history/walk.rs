@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use catga_host::BoxFuture;
 use catga_journal::EffectSearch;
-use catga_runtime::{Node, SagaName, Trail, Trails};
+use catga_runtime::{Node, Trail, Trails, saga_of_stream};
 use catga_vocabulary::{Fault, Offset, Position, StreamName};
 use parking_lot::Mutex;
 
@@ -167,7 +167,7 @@ pub(super) async fn effect_at(trails: Trails<'_>, offset: Offset) -> Result<Trai
 /// The streams of the sagas that an effect changes, some of them repeatedly.
 fn sagas_of(trail: &Trail) -> impl Iterator<Item = &StreamName> {
     let streams = trail.effect.events.iter().map(|event| &event.meta.stream);
-    streams.filter(|stream| SagaName::of_stream(stream.as_str()).is_some()).chain(&trail.sagas)
+    streams.filter(|stream| saga_of_stream(stream.as_str()).is_some()).chain(&trail.sagas)
 }
 
 /// The first effect of the tree, and why there may be an earlier one.

@@ -26,7 +26,7 @@ use super::{JobRuntime, PREFIX, SendSchedule};
 use crate::Listing;
 use crate::base::error_pattern::pattern;
 use crate::base::unknown_name::check_known;
-use crate::sagas::SagaName;
+use crate::sagas::{SagaName, saga_named};
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::listing::{ITEMS_MAX, RecordScan, ScannedRecord};
@@ -296,7 +296,7 @@ impl<'a> Sends<'a> {
             last_error: (attempts > 0).then_some(last_error),
             version,
             running,
-            compensated_saga: record.compensated_saga.as_deref().map(SagaName::named),
+            compensated_saga: record.compensated_saga.as_deref().map(saga_named),
         })
     }
 }

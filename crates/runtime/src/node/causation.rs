@@ -26,7 +26,7 @@ use crate::jobs::JobRecord;
 use crate::jobs::stored::StoredJob;
 use crate::node::NodeInner;
 use crate::sagas;
-use crate::sagas::{OpenSaga, SagaName};
+use crate::sagas::{OpenSaga, SagaName, saga_named};
 use crate::scheduler::pointer;
 use crate::subscribers::{Delivered, EventReader, Subscriptions};
 use crate::{APPLICATION_PREFIX, Node};
@@ -130,7 +130,7 @@ impl<'n> Trails<'n> {
 
         let sender = Receipt::of_caller(&effect).map(|(application, receipt)| JobSender {
             application: application.to_owned(),
-            saga: receipt.step.map(|_| SagaName::named(&receipt.name)),
+            saga: receipt.step.map(|_| saga_named(&receipt.name)),
             name: receipt.name,
             is_compensation: receipt.is_compensation,
         });

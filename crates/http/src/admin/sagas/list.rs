@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use catga_runtime::{
-    Node, SagaCount, SagaFilter, SagaGroups, SagaScope, SagaState, SagasSeen, SearchText,
+use catga_operator_api::sagas::{
+    CountOfCode, SagaCounts, SagaGroups, SagaList, SagaState, SagasSeen,
 };
+use catga_runtime::{Node, SagaFilter, SagaScope, SearchText};
 use catga_vocabulary::Fault;
-use serde::Serialize;
 
 use crate::Role;
 use crate::admin::history::parameters::time;
@@ -51,57 +51,19 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     role: Some(Role::Viewer),
     query: &[STATE, COMMAND, KEY, TEXT, OUTCOME, SINCE, UNTIL, CAUSE, SEEN, GROUP, FROM, LIMIT],
     answer: "A page, or with `group` the groups. A viewer always gets counts",
-    reply: Reply::Named(named!(super::schemas::Found, "CatgaSagas")),
+    reply: Reply::Named(named!(SagaList, "CatgaSagas")),
     ..BuiltIn::FOR_OPERATORS
 };
 
-/// The open sagas as a viewer sees them.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSagaCounts))]
-pub(super) struct Counts {
-    /// By command and state.
-    #[cfg_attr(test, schema(value_type = Vec<super::schemas::Count>))]
-    counts: Vec<CountOfState>,
-    /// The blocked and the failing sagas, by command, state and code.
-    groups: Vec<CountOfCode>,
-    /// False if each count is only a lower bound.
-    complete: bool,
-}
-
-#[derive(Serialize)]
-struct CountOfState {
-    command: String,
-    state: SagaState,
-    count: u64,
-}
-
-/// The sagas of a command that are blocked or failing with the same code.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSagaCodeCount))]
-struct CountOfCode {
-    command: String,
-    /// `paused`, `stuck` or `failing`.
-    state: &'static str,
-    #[cfg_attr(test, schema(required))]
-    code: Option<String>,
-    count: u64,
-}
-
-impl From<SagaGroups> for Counts {
-    fn from(all: SagaGroups) -> Self {
-        let mut by_code = BTreeMap::<_, u64>::new();
-        for group in all.groups {
-            *by_code.entry((group.command, group.state, group.code)).or_default() += group.count;
-        }
-        let of_state =
-            |SagaCount { command, state, count, .. }| CountOfState { command, state, count };
-        let of_code = |((command, state, code), count)| CountOfCode { command, state, code, count };
-        Self {
-            counts: all.counts.into_iter().map(of_state).collect(),
-            groups: by_code.into_iter().map(of_code).collect(),
-            complete: all.complete,
-        }
+/// The groups without their causes and examples, which may quote data.
+fn for_viewer(all: SagaGroups) -> SagaCounts {
+    let mut by_code = BTreeMap::<_, u64>::new();
+    for group in all.groups {
+        *by_code.entry((group.command, group.state, group.code)).or_default() += group.count;
     }
+    let of_code = |((command, state, code), count)| CountOfCode { command, state, code, count };
+    let groups = by_code.into_iter().map(of_code).collect();
+    SagaCounts { counts: all.counts, groups, complete: all.complete }
 }
 
 pub(super) async fn list(request: &mut AdminRequest) -> Answer {
@@ -114,18 +76,18 @@ pub(super) async fn list(request: &mut AdminRequest) -> Answer {
     }
     if request.is_viewer() {
         // A viewer cannot filter by key or text, since a count would tell whether that exists.
-        return found(&Counts::from(groups(request, filter).await?));
+        return found(&SagaList::Counts(for_viewer(groups(request, filter).await?)));
     }
     filter.key = request.query.text(KEY.name).unwrap_or_default();
     if is_grouped {
-        return found(&groups(request, filter).await?);
+        return found(&SagaList::Groups(groups(request, filter).await?));
     }
     filter.cause = request.query.text(CAUSE.name).map(|id| id.trim().to_owned());
     filter.seen = request.query.one(SEEN.name, parse_seen);
     filter.text = request.query.text(TEXT.name).as_deref().map(SearchText::new);
     filter.outcome = request.query.one(OUTCOME.name, parse_outcome);
-    [filter.since, filter.until] =
-        [SINCE, UNTIL].map(|it| request.query.one(it.name, |text| time(text.trim())));
+    filter.since = request.query.one(SINCE.name, |text| time(text.trim()));
+    filter.until = request.query.one(UNTIL.name, |text| time(text.trim()));
     if filter.outcome.is_some() && !filter.includes_ended() {
         return Err(Rejection::invalid(OUTCOME.name, "only ended sagas have one"));
     }
@@ -134,7 +96,7 @@ pub(super) async fn list(request: &mut AdminRequest) -> Answer {
     let scan = request.state.scans.run(move |budget| async move {
         node.sagas().find(&filter, &from, limit, &|| budget.is_spent()).await
     });
-    found(&scan.await??)
+    found(&SagaList::Page(scan.await??))
 }
 
 async fn groups(request: &AdminRequest, filter: SagaFilter) -> Result<SagaGroups, Rejection> {
@@ -155,9 +117,13 @@ fn parse_state(text: &str) -> Result<(Option<SagaState>, SagaScope), String> {
     match &*text.trim().to_lowercase() {
         "failing" => Ok((None, SagaScope::Failing)),
         "all" => Ok((None, SagaScope::All)),
-        state => serde_json::from_value(state.into()).map(|it| (Some(it), SagaScope::Open)),
+        name => match serde_json::from_value(name.into()) {
+            Ok(SagaState::Unknown) | Err(_) => {
+                Err(format!("expected {}, got `{text}`", STATE.description))
+            }
+            Ok(state) => Ok((Some(state), SagaScope::Open)),
+        },
     }
-    .map_err(|_| format!("expected {}, got `{text}`", STATE.description))
 }
 
 fn parse_outcome(text: &str) -> Result<&'static str, String> {

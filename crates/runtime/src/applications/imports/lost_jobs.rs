@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use super::resume::Lost;
 use crate::calls::receipt::{self, FoundReceipt, ReceiptScan};
 use crate::calls::{Calls, Link};
-use crate::sagas::{SagaName, last_answer};
+use crate::sagas::{SagaName, last_answer, saga_named};
 
 /// The most jobs that one search finds. A journal that was lost without a backup could have years of them.
 const JOBS_MAX: usize = 100_000;
@@ -105,7 +105,7 @@ impl Loss<'_> {
         job.step = receipt.step;
         job.is_compensation = receipt.is_compensation;
         if receipt.step.is_some() {
-            job.saga = Some(SagaName::named(&receipt.name));
+            job.saga = Some(saga_named(&receipt.name));
         } else {
             job.send = Some(receipt.name);
         }

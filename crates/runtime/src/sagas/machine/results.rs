@@ -12,7 +12,7 @@ use crate::base::attempt_failure::AttemptFailure;
 use crate::base::error_texts::shortened;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::catalog::AttemptResult;
-use crate::sagas::StepState;
+use crate::sagas::operators::step_status::state_after;
 use crate::sagas::records::event::{SagaChange, StoredResult};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::upcast::{current_result, stored_result};
@@ -50,7 +50,7 @@ impl Run {
                 self.push(step, SagaChange::ChildEnded(result.is_success()));
             }
             self.release(step, attempts);
-            StepState::of(result).as_str()
+            state_after(result).as_str()
         } else {
             self.saga.failures.remove(step);
             self.repeat_compensation_later(step);

@@ -6,10 +6,13 @@
 use catga_vocabulary::{Fault, RecordedEvent};
 use serde_json::{Value, json};
 
+use super::status::decode_result;
+use super::summary::{saga_named, saga_of_stream};
 use crate::command::stored::StoredCommand;
 use crate::payload_json_in;
 use crate::sagas::records::event::{PLANNED, Plan, SagaChange, SagaEvent, StepKind, StoredResult};
-use crate::sagas::{Callee, FailedAttempts, SagaAnswer, SagaName, Sagas};
+use crate::sagas::records::run_details::failures_in;
+use crate::sagas::{Callee, SagaAnswer, SagaName, Sagas};
 
 /// A backward search through a saga's stream gives up after this many events.
 const EVENTS_BACK_MAX: usize = 2000;
@@ -55,7 +58,7 @@ impl PlannedStep {
             operation: plan.operation.clone(),
             kind: plan.kind().as_str(),
             compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
-            child: (plan.kind() == StepKind::Child).then(|| SagaName::named(&plan.target)),
+            child: (plan.kind() == StepKind::Child).then(|| saga_named(&plan.target)),
         }
     }
 }
@@ -65,7 +68,7 @@ impl Sagas<'_> {
     ///
     /// This reads nothing from the journal, so only an event that plans a step gets a `plan`.
     pub fn decode(self, recorded: &RecordedEvent) -> Option<DecodedSagaEvent> {
-        let saga = SagaName::of_stream(recorded.meta.stream.as_str())?;
+        let saga = saga_of_stream(recorded.meta.stream.as_str())?;
         let event = SagaEvent::of(recorded).ok()?;
         let change = event.change.as_ref()?;
 
@@ -80,7 +83,7 @@ impl Sagas<'_> {
         match change {
             SagaChange::Began(began) => {
                 decoded.step = None;
-                decoded.parent = began.parent.as_deref().map(SagaName::named);
+                decoded.parent = began.parent.as_deref().map(saga_named);
             }
             SagaChange::Answered(_)
             | SagaChange::Continued(_)
@@ -88,15 +91,20 @@ impl Sagas<'_> {
             | SagaChange::CursorsStored(())
             | SagaChange::Retried(()) => decoded.step = None,
             SagaChange::Planned(plan) => decoded.plan = Some(PlannedStep::of(plan)),
-            SagaChange::Called(work) => decoded.callee = Some(Callee::new(&work.application, None)),
+            SagaChange::Called(work) => {
+                decoded.callee =
+                    Some(Callee { application: work.application.clone(), position: None })
+            }
             SagaChange::Settled(settlement) => {
-                decoded.callee = settlement.answer().map(|(name, at)| Callee::new(name, Some(at)));
+                decoded.callee = settlement
+                    .answer()
+                    .map(|(name, at)| Callee { application: name.to_owned(), position: Some(at) });
             }
             _ => {}
         }
 
         let note = event.note.as_deref();
-        let mut failures = note.and_then(FailedAttempts::of);
+        let mut failures = note.and_then(failures_in);
         if let Some(failures) = &mut failures {
             self.0.scheduler.node.error_texts.show(&mut failures.last_error);
         }
@@ -178,7 +186,7 @@ impl Sagas<'_> {
             json!({ "command": command.name, "input": input })
         };
         let result_json = |result: &StoredResult, format: Option<&str>| {
-            let mut result = SagaAnswer::of(result, format);
+            let mut result = decode_result(result, format);
             if let SagaAnswer::Fault(text) = &mut result {
                 self.0.scheduler.node.error_texts.show(text);
             }

@@ -7,67 +7,21 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use catga_vocabulary::{Fault, Timestamp};
-use serde::Serialize;
+use catga_vocabulary::Fault;
 
 use super::search::IsSpent;
-use super::summary::Trouble;
-use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaState, SagaSummary, Sagas, SagasSeen};
+use super::seen::seen_now;
+use super::summary::{Trouble, summarize, trouble};
+use crate::sagas::{
+    SagaCount, SagaFilter, SagaGroup, SagaGroups, SagaId, SagaRecord, SagaState, SagaSummary,
+    Sagas, SagasSeen,
+};
 
 /// A scan keeps at most this many groups in memory.
 const CAUSES_MAX: usize = 10_000;
 
 /// At most this many groups are returned.
 const GROUPS_MAX: usize = 100;
-
-/// The open sagas, counted by state and grouped by cause.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct SagaGroups {
-    /// The number of sagas for each command and state.
-    pub counts: Vec<SagaCount>,
-    /// At most 100 groups. Paused and stuck sagas come before failing ones, and then larger groups before smaller ones.
-    pub groups: Vec<SagaGroup>,
-    /// False if the time ran out or groups are left out. Each count is then a lower bound.
-    pub complete: bool,
-}
-
-/// The number of sagas of one command in one state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct SagaCount {
-    /// The name of the command.
-    pub command: String,
-    /// The state of the counted sagas.
-    pub state: SagaState,
-    /// The number of sagas.
-    pub count: u64,
-}
-
-/// The sagas of one command that are blocked, or keep failing, for the same cause.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct SagaGroup {
-    /// Pass this as [`SagaFilter::cause`] to select the sagas of this group.
-    pub id: String,
-    /// The moment at which the group was read. Pass it as [`SagaFilter::seen`] when repairing the group, to leave out
-    /// sagas that have joined the group since.
-    pub seen: SagasSeen,
-    /// The name of the command.
-    pub command: String,
-    /// `paused`, `stuck`, or `failing` while a step is still retried.
-    pub state: &'static str,
-    /// The text of the error, without numbers, ids and quoted parts.
-    pub cause: String,
-    /// The code of the rejection or the fault.
-    pub code: Option<String>,
-    /// The number of sagas.
-    pub count: u64,
-    /// The earliest time at which a saga of the group was blocked.
-    pub since: Option<Timestamp>,
-    /// One saga of the group.
-    pub example: SagaSummary,
-}
 
 /// The groups by their ids.
 type Groups = BTreeMap<String, Box<SagaGroup>>;
@@ -85,7 +39,7 @@ impl Sagas<'_> {
         is_spent: IsSpent<'_>,
     ) -> Result<SagaGroups, Fault> {
         let texts = &self.0.scheduler.node.error_texts;
-        let seen = SagasSeen::now(&self.0.scheduler.commands);
+        let seen = seen_now(&self.0.scheduler.commands);
         let mut counts = Vec::new();
         let mut groups = Groups::new();
         let mut has_too_many_causes = false;
@@ -95,7 +49,7 @@ impl Sagas<'_> {
                 // `is_held` (the saga waits for `resume` after a restore) does not affect the group, so skip that
                 // lookup.
                 let is_held = false;
-                let saga = SagaSummary::of(&SagaId::named(name), record, is_held, texts);
+                let saga = summarize(&SagaId::named(name), record, is_held, texts);
                 has_too_many_causes |= !add_to_group(&mut groups, saga, seen);
             }
             true
@@ -142,12 +96,12 @@ fn add_to_group(groups: &mut Groups, saga: SagaSummary, seen: SagasSeen) -> bool
         return false;
     }
 
-    if let Some(Trouble { state, cause }) = saga.trouble() {
+    if let Some(Trouble { state, cause }) = trouble(&saga) {
         let group = SagaGroup {
             id: id.clone(),
             seen,
             command: saga.command.clone(),
-            state,
+            state: state.to_owned(),
             cause,
             code: saga.code.clone(),
             count: 1,

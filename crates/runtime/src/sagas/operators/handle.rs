@@ -11,6 +11,7 @@ use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Offset};
 use futures_util::FutureExt;
 
 use super::search::ITEMS_MAX;
+use super::summary::summarize;
 use crate::Listing;
 use crate::base::error_texts::shortened;
 use crate::base::stored_texts::cancel_reason;
@@ -133,7 +134,7 @@ impl<'n> Sagas<'n> {
         let mut items = Vec::new();
         for (id, record) in &sagas {
             let is_held = self.0.scheduler.holds(record.incarnation).await?;
-            items.push(SagaSummary::of(id, record, is_held, &self.0.scheduler.node.error_texts));
+            items.push(summarize(id, record, is_held, &self.0.scheduler.node.error_texts));
         }
         Ok(Listing { items, next: page.next })
     }

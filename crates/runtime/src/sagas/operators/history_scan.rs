@@ -18,6 +18,7 @@ use catga_vocabulary::{Fault, Offset, RecordedEvent, Timestamp};
 use super::key_lookup::KeyedStreams;
 use super::search::IsSpent;
 use super::status::{code_of, outcome_of};
+use super::summary::summarize;
 use crate::SearchText;
 use crate::base::context::last_event;
 use crate::base::race::yield_now;
@@ -220,7 +221,7 @@ impl Sagas<'_> {
         // An ended saga has no record, so build a placeholder record for the summary.
         let record = SagaRecord { version: end.meta.version, began_ms, ..SagaRecord::default() };
         let is_held = false;
-        let summary = SagaSummary::of(id, &record, is_held, &self.0.scheduler.node.error_texts);
+        let summary = summarize(id, &record, is_held, &self.0.scheduler.node.error_texts);
 
         // This search is short, since only compensations are between the answer and the end.
         let answered = self.last_before(&end, &|event| Ok(&*event.name == ANSWERED)).await?;
@@ -240,8 +241,8 @@ impl Sagas<'_> {
         Ok(Some(FoundSaga {
             summary: SagaSummary { state: SagaState::Ended, actions: Vec::new(), ..summary },
             ended: Some(Timestamp::from_millis(ended_ms)),
-            outcome,
-            answer_code,
+            outcome: outcome.map(str::to_owned),
+            answer_code: answer_code.map(str::to_owned),
             awaits: Vec::new(),
             matched: None,
         }))

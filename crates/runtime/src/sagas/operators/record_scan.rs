@@ -9,6 +9,7 @@ use catga_host::BoxFuture;
 use catga_vocabulary::Fault;
 
 use super::search::IsSpent;
+use super::seen::{check_seen, was_seen};
 use crate::command::jobs::ids::saga_stream;
 use crate::sagas::{PREFIX, SagaFilter, SagaId, SagaRecord, Sagas};
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
@@ -36,7 +37,7 @@ impl<'a> Sagas<'a> {
         Box::pin(async move {
             let journal = self.0.scheduler.journal();
             if let Some(seen) = filter.seen {
-                seen.check(journal)?;
+                check_seen(seen, journal)?;
             }
 
             // Stored names have an escaped command and key. Escape the filter's command and key in the same way to
@@ -76,7 +77,7 @@ impl<'a> Sagas<'a> {
                 } else if filter.wants_record(record) {
                     // Check `filter.seen` and `filter.text` last, since they may have to read the saga's events.
                     let mut passes = match filter.seen {
-                        Some(seen) => seen.includes(journal, &saga).await?,
+                        Some(seen) => was_seen(seen, journal, &saga).await?,
                         None => true,
                     };
                     if passes && filter.text.is_some() {

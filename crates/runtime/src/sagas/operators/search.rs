@@ -4,14 +4,14 @@
 //! ended sagas reads [the history](super::history_scan) instead. Each search has a budget of time. When that is spent,
 //! the search returns what it has found, and says where the next page begins.
 
-use catga_vocabulary::{Context, Fault, Timestamp};
-use serde::Serialize;
+use catga_vocabulary::{Context, Fault};
 
 use super::awaited::awaited;
 use super::record_scan::ScanEnd;
+use super::summary::summarize;
 use crate::base::race::yield_now;
 use crate::base::unknown_name::check_known;
-use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaSummary, Sagas};
+use crate::sagas::{FoundSaga, FoundSagas, SagaFilter, SagaId, SagaRecord, Sagas};
 
 /// The most sagas on a page.
 pub(super) const ITEMS_MAX: usize = 1000;
@@ -19,49 +19,6 @@ pub(super) const ITEMS_MAX: usize = 1000;
 /// A page gets up to this many of the matches found, even after the time is spent. Otherwise a scan could use up all
 /// its time finding matches, and then return none of them.
 const ITEMS_MIN: usize = 100;
-
-/// A page of sagas. It is sorted by name, or newest first if the filter includes ended sagas. If more than 256 keys
-/// begin with the key of such a filter, the sagas with exactly that key come first, on a page of their own.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct FoundSagas {
-    /// At most 1,000 sagas.
-    pub items: Vec<FoundSaga>,
-    /// Where the next page begins; `None` after the last page.
-    pub next: Option<String>,
-    /// False if the time ran out before the page was full.
-    pub complete: bool,
-    /// The number of sagas that the search has read for this page. Those that it could skip do not count.
-    pub examined: u64,
-    /// The time back to which the search has read the history; `None` if it has read no event for this page.
-    pub back_to: Option<Timestamp>,
-}
-
-/// A saga of [`FoundSagas`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct FoundSaga {
-    /// The name and the state of the saga.
-    #[serde(flatten)]
-    pub summary: SagaSummary,
-    /// When the saga ended.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ended: Option<Timestamp>,
-    /// The kind of answer of an ended saga: `reply`, `rejection` or `fault`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub outcome: Option<&'static str>,
-    /// The code of the answer, if that is a rejection or a fault.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub answer_code: Option<&'static str>,
-    /// What an open saga waits for. Each entry is the kind of a step or the word `retry`, followed by a name, as in
-    /// `event order.paid` or `retry charge`.
-    pub awaits: Vec<String>,
-    /// The field and the value that match the text of the filter.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub matched: Option<String>,
-}
 
 /// Returns true once the time for a search has run out.
 pub(super) type IsSpent<'a> = &'a (dyn Fn() -> bool + Sync);
@@ -147,7 +104,7 @@ impl Sagas<'_> {
             // Only the summary's `cause` (the id of the saga's group) is needed here. It does not depend on `is_held`,
             // so do not look up whether the saga waits for `resume` after a restore.
             let is_held = false;
-            let cause = || SagaSummary::of(&SagaId::named(name), record, is_held, texts).cause;
+            let cause = || summarize(&SagaId::named(name), record, is_held, texts).cause;
             let has_wanted_cause =
                 filter.cause.is_none() || (record.has_trouble() && filter.cause == cause());
             if has_wanted_cause {
@@ -174,7 +131,7 @@ impl Sagas<'_> {
     ) -> Result<FoundSaga, Fault> {
         let scheduler = &self.0.scheduler;
         let is_held = scheduler.holds(record.incarnation).await?;
-        let summary = SagaSummary::of(id, record, is_held, &scheduler.node.error_texts);
+        let summary = summarize(id, record, is_held, &scheduler.node.error_texts);
         let awaits = awaited(scheduler.journal(), id, record).await?;
         Ok(FoundSaga {
             summary,

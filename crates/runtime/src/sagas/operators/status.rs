@@ -3,18 +3,22 @@
 //! `sagas show` and the dashboard show this status. Payloads appear as JSON, so that a reader does not need the
 //! program's types. A program that has the types can get the input and the answer as values of its command.
 
+use catga_operator_api::sagas::SagaRun;
 use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{Answer, Fault, Position, Request, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::summary::actions;
+use super::step_status::{error_texts, step_statuses};
+use super::summary::{actions, saga_named, summarize};
 use crate::command::catalog::Catalog;
 use crate::payload_json_in;
 use crate::sagas::records::event::{ResultKind, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_details::RunDetails;
-use crate::sagas::{RecordedCall, SagaName, SagaRepair, SagaState, SagaSummary, StepStatus};
+use crate::sagas::{
+    RecordedCall, SagaAnswer, SagaName, SagaRepair, SagaState, SagaSummary, StepStatus,
+};
 use crate::scheduler::Scheduler;
 
 /// A saga with the steps of its current run, from [`SagaHandle::status`](crate::sagas::SagaHandle::status).
@@ -31,11 +35,10 @@ use crate::scheduler::Scheduler;
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(into = "SagaRun")]
 #[non_exhaustive]
 pub struct SagaStatus {
     /// The name and the state of the saga.
-    #[serde(flatten)]
     pub summary: SagaSummary,
     /// The number of the current run, which is how often the saga has called `again`.
     pub run: u64,
@@ -47,45 +50,25 @@ pub struct SagaStatus {
     /// not see. [`answer_of`](Self::answer_of) has the form for the caller.
     pub answer: Option<SagaAnswer>,
     /// The code of the answer, if that is a rejection or a fault.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub answer_code: Option<&'static str>,
+    pub answer_code: Option<String>,
     /// When the function ended. Compensations may run after that.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub answered: Option<Timestamp>,
     /// When the saga ended.
     pub ended: Option<Timestamp>,
     /// True if retention has removed the input and the steps. `input` is then null, and `steps` is empty.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forgotten: bool,
     /// The name of the stream that has the saga's events.
     pub stream: String,
     /// The position of the effect that began the run.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
     /// The saga that has begun this saga as its child.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<SagaName>,
     /// The index of the step at which the saga is paused, or at whose compensation it is stuck.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked_step: Option<u32>,
     /// The repairs of the run, oldest first.
     pub repairs: Vec<SagaRepair>,
     /// The input and the answer as they are stored, from which their typed values are decoded.
-    #[serde(skip)]
     pub(crate) call: RecordedCall,
-}
-
-/// The answer of a saga or the result of a step, decoded without its type.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum SagaAnswer {
-    /// A reply or an event.
-    Reply(Value),
-    /// A domain error.
-    Rejection(Value),
-    /// The code and the message of a fault.
-    Fault(String),
 }
 
 impl SagaStatus {
@@ -114,22 +97,22 @@ impl SagaStatus {
                 state,
                 began: history.began_at,
                 actions: actions(&saga.record, answer.is_some()),
-                ..SagaSummary::of(&saga.id, &saga.record, is_held, texts)
+                ..summarize(&saga.id, &saga.record, is_held, texts)
             },
             run: history.began.run,
             input,
             forgotten: history.is_forgotten,
-            steps: StepStatus::all(saga, &details, catalog, now),
-            answer: answer.map(|answer| SagaAnswer::of(answer, format)),
+            steps: step_statuses(saga, &details, catalog, now),
+            answer: answer.map(|answer| decode_result(answer, format)),
             answer_code: answer.and_then(|answer| {
                 let command = saga.id.parts().command;
-                code_of(catalog, Some(&command), answer)
+                code_of(catalog, Some(&command), answer).map(str::to_owned)
             }),
             answered: details.outcome.map(|(_, at)| at),
             ended: history.ended_at,
             stream: saga.id.stream().to_string(),
             position: details.position,
-            parent: history.began.parent.as_deref().map(SagaName::named),
+            parent: history.began.parent.as_deref().map(saga_named),
             blocked_step: saga.record.block.as_ref().and_then(|block| block.step),
             repairs: details.repairs,
             call: RecordedCall {
@@ -139,7 +122,7 @@ impl SagaStatus {
             },
         };
 
-        let errors_of_steps = status.steps.iter_mut().flat_map(StepStatus::error_texts);
+        let errors_of_steps = status.steps.iter_mut().flat_map(error_texts);
         for error in errors_of_steps.chain(fault_text(&mut status.answer)) {
             texts.show(error);
         }
@@ -167,18 +150,37 @@ impl SagaStatus {
     }
 }
 
-impl SagaAnswer {
-    /// Decodes `result`, whose payload has the named `format`. The text of a fault is not decrypted.
-    pub(crate) fn of(result: &StoredResult, format: Option<&str>) -> Self {
-        match result.to_result("") {
-            StepResult::Reply(_) | StepResult::Event(_) => {
-                Self::Reply(payload_json_in(format, &result.payload))
-            }
-            StepResult::Rejection(error) => {
-                Self::Rejection(payload_json_in(format, &error.payload))
-            }
-            StepResult::Fault(_) => Self::Fault(result.whole_fault().to_string()),
+impl From<SagaStatus> for SagaRun {
+    fn from(status: SagaStatus) -> Self {
+        Self {
+            summary: status.summary,
+            run: status.run,
+            input: status.input,
+            steps: status.steps,
+            answer: status.answer,
+            answer_code: status.answer_code,
+            answered: status.answered,
+            ended: status.ended,
+            forgotten: status.forgotten,
+            stream: status.stream,
+            position: status.position,
+            parent: status.parent,
+            blocked_step: status.blocked_step,
+            repairs: status.repairs,
         }
+    }
+}
+
+/// Decodes `result`, whose payload has the named `format`. The text of a fault is not decrypted.
+pub(crate) fn decode_result(result: &StoredResult, format: Option<&str>) -> SagaAnswer {
+    match result.to_result("") {
+        StepResult::Reply(_) | StepResult::Event(_) => {
+            SagaAnswer::Reply(payload_json_in(format, &result.payload))
+        }
+        StepResult::Rejection(error) => {
+            SagaAnswer::Rejection(payload_json_in(format, &error.payload))
+        }
+        StepResult::Fault(_) => SagaAnswer::Fault(result.whole_fault().to_string()),
     }
 }
 

@@ -4,263 +4,147 @@
 //! operators need, such as positions and past failures. The saga's current failures, and its `Blocker` if it is paused
 //! or stuck, say what is wrong at the moment.
 
-use catga_vocabulary::{Position, Timestamp};
-use serde::Serialize;
-use serde_json::Value;
-
-use super::status::{code_of, fault_text};
+use super::status::{code_of, decode_result, fault_text};
+use super::summary::saga_named;
 use crate::command::catalog::Catalog;
 use crate::payload_json_in;
 use crate::sagas::records::event::{ResultKind, StepKind, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_details::{RunDetails, StepDetails};
-use crate::sagas::records::run_history::{CompensationState, RecordedStep, RunHistory};
-use crate::sagas::{Callee, FailedAttempts, SagaAnswer, SagaName};
+use crate::sagas::records::run_history::{RecordedStep, RunHistory};
+use crate::sagas::{CompensationState, FailedAttempts, StepState, StepStatus};
 use crate::scheduler::time::Now;
 
-/// The state of a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum StepState {
-    /// The step has no result yet.
-    Open,
-    /// The step has succeeded.
-    Done,
-    /// The result is a rejection.
-    Rejected,
-    /// The result is a fault, as when the step has timed out or its child has failed.
-    Faulted,
-    /// The function has dropped the step, or has ended without the step's result.
-    Abandoned,
-}
-
-/// A step of a saga.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct StepStatus {
-    /// The name that the function has given to the step, or else the name of its command or event.
-    pub name: String,
-    /// The name of the command or event, even if the step has a name of its own.
-    pub operation: String,
-    /// `call`, `command`, `child`, `timer`, `event`, `compensation`, `keep` or `deadline`.
-    pub kind: &'static str,
-    /// The state of the step.
-    pub state: StepState,
-    /// When the step was planned.
-    pub began: Timestamp,
-    /// When the step got its result.
-    pub ended: Option<Timestamp>,
-    /// When the function dropped the step, or ended without the step's result.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub abandoned: Option<Timestamp>,
-    /// The version, in the saga's stream, of the event that planned the step.
-    pub first_version: u64,
-    /// The version of the event that ended the step. Two steps overlap if their ranges of versions do.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_version: Option<u64>,
-    /// The position of the effect that recorded the result, or else of the effect that planned the step.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub position: Option<Position>,
-    /// When a timer fires, or another step times out; `None` once the step has a result or is abandoned.
-    pub due: Option<Timestamp>,
-    /// Depending on `kind`: the stream of the awaited event, the child saga's command and key, or the other application
-    /// that runs the command.
-    pub target: Option<String>,
-    /// True while another application has yet to say whether it has run the step or its compensation.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub unsettled: bool,
-    /// The input, if the step is a command whose payload has at most 512 bytes.
-    pub input: Option<Value>,
-    /// The result of the step.
-    pub result: Option<SagaAnswer>,
-    /// The code of the result, if that is a rejection or a fault.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub code: Option<&'static str>,
-    /// All failed attempts at the step. They stay here after the step has finished.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failures: Option<FailedAttempts>,
-    /// The child saga that the step has begun.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub child: Option<SagaName>,
-    /// The other application that runs the step.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub callee: Option<Callee>,
-    /// The number of failed attempts at the step while it is open, or at its compensation while that is due.
-    pub attempts: u32,
-    /// The error of the last of these attempts, or else why the step blocks the saga.
-    pub last_error: Option<String>,
-    /// The name of the command that compensates the step.
-    pub compensation: Option<String>,
-    /// The input of the compensation.
-    pub compensation_input: Option<Value>,
-    /// The state of the compensation.
-    pub compensation_state: Option<CompensationState>,
-    /// When the compensation became the next to run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compensation_began: Option<Timestamp>,
-    /// When the compensation was done or skipped.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compensation_ended: Option<Timestamp>,
-    /// The code of the rejection or the fault at which the compensation is stuck.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compensation_code: Option<String>,
-    /// All failed attempts at the compensation.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compensation_failures: Option<FailedAttempts>,
-    /// The other application that runs the compensation.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub compensation_callee: Option<Callee>,
-}
-
-impl StepState {
-    /// The state of a step that has ended with `result`.
-    pub(crate) fn of(result: &StoredResult) -> Self {
-        match result.kind() {
-            ResultKind::Reply | ResultKind::Event => Self::Done,
-            ResultKind::Rejection => Self::Rejected,
-            ResultKind::Fault => Self::Faulted,
-        }
-    }
-
-    /// The state in metrics, logs and JSON.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Open => "open",
-            Self::Done => "done",
-            Self::Rejected => "rejected",
-            Self::Faulted => "faulted",
-            Self::Abandoned => "abandoned",
-        }
+/// The state of a step that has ended with `result`.
+pub(crate) fn state_after(result: &StoredResult) -> StepState {
+    match result.kind() {
+        ResultKind::Reply | ResultKind::Event => StepState::Done,
+        ResultKind::Rejection => StepState::Rejected,
+        ResultKind::Fault => StepState::Faulted,
     }
 }
 
-impl StepStatus {
-    /// The statuses of all steps of the current run. Their error texts are not decrypted.
-    pub(crate) fn all(
-        saga: &Instance,
-        details: &RunDetails,
-        catalog: &Catalog,
-        now: Now,
-    ) -> Vec<Self> {
-        let next_compensation = saga.history.next_compensation().map(|(step, _)| step);
-        let status_of = |step: &RecordedStep, step_details: &StepDetails, number: u32| {
-            let mut status = Self::of(saga, step, step_details, number, catalog, now);
-            if status.state == StepState::Abandoned {
-                // The step was abandoned when the function dropped it, or else when the function ended.
-                let dropped = if step.is_abandoned { step_details.last } else { None };
-                (status.last_version, status.abandoned) = dropped.or(details.outcome).unzip();
-            }
-
-            let is_compensated_next = next_compensation == Some(number);
-            if is_compensated_next {
-                status.compensation_began = Some(details.compensating_since);
-            }
-            if is_compensated_next || status.state == StepState::Open {
-                status.add_current_failures(saga, number, now);
-            }
-            status
-        };
-
-        let steps = saga.history.steps.iter().zip(&details.steps).zip(0..);
-        steps.map(|((step, step_details), number)| status_of(step, step_details, number)).collect()
-    }
-
-    /// All error texts in this status, so that the caller can decrypt them in place.
-    pub(super) fn error_texts(&mut self) -> impl Iterator<Item = &mut String> {
-        let failures = self.failures.iter_mut().chain(&mut self.compensation_failures);
-        let others = self.last_error.iter_mut().chain(fault_text(&mut self.result));
-        failures.map(|failures| &mut failures.last_error).chain(others)
-    }
-
-    /// Adds the latest failed attempts at the open step, or else at its compensation.
-    ///
-    /// `RunDetails` lacks these attempts, because they reach the saga's stream only with the step's next event.
-    fn add_current_failures(&mut self, saga: &Instance, number: u32, now: Now) {
-        let Some(current) = saga.failures.get(number).filter(|failures| failures.attempts > 0)
-        else {
-            return;
-        };
-        let current = FailedAttempts {
-            count: current.attempts,
-            last_error: current.last_error.clone(),
-            // A blocked saga has no next attempt.
-            retried: saga.record.block.is_none().then(|| now.wall_at(current.next_attempt)),
-        };
-
-        let failures = match self.state {
-            StepState::Open => &mut self.failures,
-            _ => &mut self.compensation_failures,
-        };
-        *failures = Some(current.after(failures.as_ref()));
-    }
-
-    /// The status of the step with the index `number`, without the parts that [`all`](Self::all) adds.
-    fn of(
-        saga: &Instance,
-        step: &RecordedStep,
-        details: &StepDetails,
-        number: u32,
-        catalog: &Catalog,
-        now: Now,
-    ) -> Self {
-        let history = &saga.history;
-        let plan = &step.plan;
-        let completion = step.completion.as_ref();
-        let failures = saga.failures.get(number);
-        let last_failure = failures.map(|failures| &failures.last_error);
-        let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
-        // Once the function has ended, a blocker at this step is about the step's compensation.
-        let compensation_block = if history.outcome.is_some() { block } else { None };
-        let format = match plan.kind() {
-            StepKind::Call => catalog.call_format_of(&history.began.input.name),
-            _ => plan.command().and_then(|command| catalog.format_of(command)),
-        };
-
-        let is_given_up = history.outcome.is_some() || step.is_abandoned;
-        let state = match completion {
-            Some(completion) => StepState::of(&completion.result),
-            // A step such as `keep` is done as soon as it is recorded.
-            None if !plan.kind().has_result() => StepState::Done,
-            None if is_given_up => StepState::Abandoned,
-            None => StepState::Open,
-        };
-        let due = if is_given_up || completion.is_some() { None } else { plan.due };
-
-        Self {
-            name: plan.label().to_owned(),
-            operation: plan.operation.clone(),
-            kind: plan.kind().as_str(),
-            state,
-            began: step.planned_at,
-            ended: completion.map(|completion| completion.at),
-            abandoned: None,
-            first_version: details.first_version,
-            last_version: version_of_completion(step, details),
-            position: details.position,
-            due: due.map(|due| now.wall_at(due)),
-            target: target_of(step),
-            unsettled: step.awaits_callee(),
-            input: (!plan.input.is_empty()).then(|| payload_json_in(format, &plan.input)),
-            result: completion.map(|completion| SagaAnswer::of(&completion.result, format)),
-            code: code_of_result(history, step, catalog),
-            failures: details.own.failures.clone(),
-            child: (plan.kind() == StepKind::Child).then(|| SagaName::named(&plan.target)),
-            callee: details.own.callee.clone(),
-            attempts: failures.map_or(0, |failures| failures.attempts),
-            last_error: last_failure.or(block.map(|block| &block.reason)).cloned(),
-            compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
-            compensation_input: plan.compensation.as_ref().map(|command| catalog.json_of(command)),
-            compensation_state: compensation_state(history, number, compensation_block),
-            compensation_began: details.compensated.map(|(began, _)| began),
-            compensation_ended: details.compensated.map(|(_, ended)| ended),
-            compensation_code: compensation_block
-                .and_then(|block| block.origin.as_ref()?.code.clone()),
-            compensation_failures: details.compensation.failures.clone(),
-            compensation_callee: details.compensation.callee.clone(),
+/// The statuses of all steps of the current run. Their error texts are not decrypted.
+pub(crate) fn step_statuses(
+    saga: &Instance,
+    details: &RunDetails,
+    catalog: &Catalog,
+    now: Now,
+) -> Vec<StepStatus> {
+    let next_compensation = saga.history.next_compensation().map(|(step, _)| step);
+    let status_of = |step: &RecordedStep, step_details: &StepDetails, number: u32| {
+        let mut status = step_status(saga, step, step_details, number, catalog, now);
+        if status.state == StepState::Abandoned {
+            // The step was abandoned when the function dropped it, or else when the function ended.
+            let dropped = if step.is_abandoned { step_details.last } else { None };
+            (status.last_version, status.abandoned) = dropped.or(details.outcome).unzip();
         }
+
+        let is_compensated_next = next_compensation == Some(number);
+        if is_compensated_next {
+            status.compensation_began = Some(details.compensating_since);
+        }
+        if is_compensated_next || status.state == StepState::Open {
+            add_current_failures(&mut status, saga, number, now);
+        }
+        status
+    };
+
+    let steps = saga.history.steps.iter().zip(&details.steps).zip(0..);
+    steps.map(|((step, step_details), number)| status_of(step, step_details, number)).collect()
+}
+
+/// All error texts in this status, so that the caller can decrypt them in place.
+pub(super) fn error_texts(status: &mut StepStatus) -> impl Iterator<Item = &mut String> {
+    let failures = status.failures.iter_mut().chain(&mut status.compensation_failures);
+    let others = status.last_error.iter_mut().chain(fault_text(&mut status.result));
+    failures.map(|failures| &mut failures.last_error).chain(others)
+}
+
+/// Adds the latest failed attempts at the open step, or else at its compensation.
+///
+/// `RunDetails` lacks these attempts, because they reach the saga's stream only with the step's next event.
+fn add_current_failures(status: &mut StepStatus, saga: &Instance, number: u32, now: Now) {
+    let Some(current) = saga.failures.get(number).filter(|failures| failures.attempts > 0) else {
+        return;
+    };
+    let current = FailedAttempts {
+        count: current.attempts,
+        last_error: current.last_error.clone(),
+        // A blocked saga has no next attempt.
+        retried: saga.record.block.is_none().then(|| now.wall_at(current.next_attempt)),
+    };
+
+    let failures = match status.state {
+        StepState::Open => &mut status.failures,
+        _ => &mut status.compensation_failures,
+    };
+    *failures = Some(current.after(failures.as_ref()));
+}
+
+/// The status of the step with the index `number`, without the parts that [`step_statuses`] adds.
+fn step_status(
+    saga: &Instance,
+    step: &RecordedStep,
+    details: &StepDetails,
+    number: u32,
+    catalog: &Catalog,
+    now: Now,
+) -> StepStatus {
+    let history = &saga.history;
+    let plan = &step.plan;
+    let completion = step.completion.as_ref();
+    let failures = saga.failures.get(number);
+    let last_failure = failures.map(|failures| &failures.last_error);
+    let block = saga.record.block.as_ref().filter(|block| block.step == Some(number));
+    // Once the function has ended, a blocker at this step is about the step's compensation.
+    let compensation_block = if history.outcome.is_some() { block } else { None };
+    let format = match plan.kind() {
+        StepKind::Call => catalog.call_format_of(&history.began.input.name),
+        _ => plan.command().and_then(|command| catalog.format_of(command)),
+    };
+
+    let is_given_up = history.outcome.is_some() || step.is_abandoned;
+    let state = match completion {
+        Some(completion) => state_after(&completion.result),
+        // A step such as `keep` is done as soon as it is recorded.
+        None if !plan.kind().has_result() => StepState::Done,
+        None if is_given_up => StepState::Abandoned,
+        None => StepState::Open,
+    };
+    let due = if is_given_up || completion.is_some() { None } else { plan.due };
+
+    StepStatus {
+        name: plan.label().to_owned(),
+        operation: plan.operation.clone(),
+        kind: plan.kind().as_str().to_owned(),
+        state,
+        began: step.planned_at,
+        ended: completion.map(|completion| completion.at),
+        abandoned: None,
+        first_version: details.first_version,
+        last_version: version_of_completion(step, details),
+        position: details.position,
+        due: due.map(|due| now.wall_at(due)),
+        target: target_of(step),
+        unsettled: step.awaits_callee(),
+        input: (!plan.input.is_empty()).then(|| payload_json_in(format, &plan.input)),
+        result: completion.map(|completion| decode_result(&completion.result, format)),
+        code: code_of_result(history, step, catalog).map(str::to_owned),
+        failures: details.own.failures.clone(),
+        child: (plan.kind() == StepKind::Child).then(|| saga_named(&plan.target)),
+        callee: details.own.callee.clone(),
+        attempts: failures.map_or(0, |failures| failures.attempts),
+        last_error: last_failure.or(block.map(|block| &block.reason)).cloned(),
+        compensation: plan.compensation.as_ref().map(|command| command.name.clone()),
+        compensation_input: plan.compensation.as_ref().map(|command| catalog.json_of(command)),
+        compensation_state: compensation_state(history, number, compensation_block),
+        compensation_began: details.compensated.map(|(began, _)| began),
+        compensation_ended: details.compensated.map(|(_, ended)| ended),
+        compensation_code: compensation_block.and_then(|block| block.origin.as_ref()?.code.clone()),
+        compensation_failures: details.compensation.failures.clone(),
+        compensation_callee: details.compensation.callee.clone(),
     }
 }
 

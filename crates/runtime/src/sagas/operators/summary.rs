@@ -5,7 +5,6 @@
 //! between sagas.
 
 use catga_vocabulary::Timestamp;
-use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::error_pattern::pattern;
@@ -13,67 +12,17 @@ use crate::base::error_texts::ErrorTexts;
 use crate::base::stored_texts;
 use crate::base::stored_texts::NameInReason;
 use crate::command::jobs::ids::{SagaParts, saga_parts};
-use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
+use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaName, SagaRecord, SagaState, SagaSummary};
 
-/// The command, the key and the principal that identify a saga.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
-#[non_exhaustive]
-pub struct SagaName {
-    /// The name of the saga's command.
-    pub command: String,
-    /// The key that the caller has given, or a generated one.
-    pub key: String,
-    /// The caller to whom the key belongs.
-    pub principal: Option<String>,
+/// The saga whose events are in `stream`; `None` if that is not the stream of a saga.
+pub fn saga_of_stream(stream: &str) -> Option<SagaName> {
+    stream.strip_prefix(PREFIX).map(saga_named)
 }
 
-impl SagaName {
-    /// The saga whose events are in `stream`; `None` if that is not the stream of a saga.
-    pub fn of_stream(stream: &str) -> Option<Self> {
-        stream.strip_prefix(PREFIX).map(Self::named)
-    }
-
-    /// Parses a name of the form `COMMAND/KEY[/PRINCIPAL]`.
-    pub(crate) fn named(name: &str) -> Self {
-        let SagaParts { command, key, principal } = saga_parts(name);
-        Self { command, key, principal }
-    }
-}
-
-/// A saga in a listing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct SagaSummary {
-    /// The name of the saga's command.
-    pub command: String,
-    /// The key that the caller has given, or a generated one.
-    pub key: String,
-    /// The caller to whom the key belongs.
-    pub principal: Option<String>,
-    /// The state of the saga.
-    pub state: SagaState,
-    /// Why the saga is paused or stuck. For any other saga, it is set only if the saga waits for `resume` after a
-    /// restore.
-    pub reason: Option<String>,
-    /// When the current run began.
-    pub began: Timestamp,
-    /// The value for [`SagaHandle::at_version`](crate::sagas::SagaHandle::at_version). It changes with each event of
-    /// the saga, and when another step blocks the saga.
-    pub version: u64,
-    /// Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to the saga.
-    pub actions: Vec<&'static str>,
-    /// The code of the rejection or the fault that blocks the saga, or with which a step keeps failing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub code: Option<String>,
-    /// Since when the saga has been paused or stuck; `None` also if its record lacks that time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub blocked: Option<Timestamp>,
-    /// The id of the saga's [group](crate::sagas::SagaGroup), if the saga is blocked or failing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cause: Option<String>,
-    /// The failed attempts at the open step that has failed most often; `None` if the saga is blocked.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failures: Option<FailedAttempts>,
+/// Parses a name of the form `COMMAND/KEY[/PRINCIPAL]`.
+pub(crate) fn saga_named(name: &str) -> SagaName {
+    let SagaParts { command, key, principal } = saga_parts(name);
+    SagaName { command, key, principal }
 }
 
 /// What is wrong with a blocked or failing saga, in a form that similar sagas share.
@@ -84,69 +33,72 @@ pub(super) struct Trouble {
     pub(super) cause: String,
 }
 
-impl SagaSummary {
-    /// Summarizes the saga `id`, and decrypts its error texts with `texts`.
-    ///
-    /// `is_held` is true if the saga does not run because it comes from a restored backup.
-    pub(crate) fn of(id: &SagaId, record: &SagaRecord, is_held: bool, texts: &ErrorTexts) -> Self {
-        let SagaParts { command, key, principal } = id.parts();
-        let decrypted = |text: &String| {
-            let mut text = text.clone();
-            texts.show(&mut text);
-            text
-        };
-        let block = record.block.as_ref();
-        let origin = block.and_then(|block| block.origin.as_deref());
-        let failures = if block.is_none() { record.most_failures() } else { None };
-        // The record does not say whether the saga has answered. Use the closest fact: whether its function has ended.
-        let has_answered = record.is_compensating;
+/// Summarizes the saga `id`, and decrypts its error texts with `texts`.
+///
+/// `is_held` is true if the saga does not run because it comes from a restored backup.
+pub(crate) fn summarize(
+    id: &SagaId,
+    record: &SagaRecord,
+    is_held: bool,
+    texts: &ErrorTexts,
+) -> SagaSummary {
+    let SagaParts { command, key, principal } = id.parts();
+    let decrypted = |text: &String| {
+        let mut text = text.clone();
+        texts.show(&mut text);
+        text
+    };
+    let block = record.block.as_ref();
+    let origin = block.and_then(|block| block.origin.as_deref());
+    let failures = if block.is_none() { record.most_failures() } else { None };
+    // The record does not say whether the saga has answered. Use the closest fact: whether its function has ended.
+    let has_answered = record.is_compensating;
 
-        let mut summary = Self {
-            command,
-            key,
-            principal,
-            state: record.state(),
-            reason: block.map(|block| decrypted(&block.reason)),
-            began: Timestamp::from_millis(record.began_ms),
-            version: record.version_for_repairs(),
-            actions: actions(record, has_answered),
-            code: match failures {
-                Some(failures) => failures.hints().code.map(|code| code.as_str().to_owned()),
-                None => origin.and_then(|origin| origin.code.clone()),
-            },
-            blocked: origin.map(|origin| Timestamp::from_millis(origin.at_ms)),
-            cause: None,
-            failures: failures.map(|failures| FailedAttempts {
-                count: failures.attempts,
-                last_error: decrypted(&failures.last_error),
-                retried: None,
-            }),
-        };
-        summary.cause = summary.group_id();
-        if is_held {
-            summary.reason.get_or_insert_with(|| "held after a restore, until `resume`".to_owned());
-        }
-        summary
+    let mut summary = SagaSummary {
+        command,
+        key,
+        principal,
+        state: record.state(),
+        reason: block.map(|block| decrypted(&block.reason)),
+        began: Timestamp::from_millis(record.began_ms),
+        version: record.version_for_repairs(),
+        actions: actions(record, has_answered),
+        code: match failures {
+            Some(failures) => failures.hints().code.map(|code| code.as_str().to_owned()),
+            None => origin.and_then(|origin| origin.code.clone()),
+        },
+        blocked: origin.map(|origin| Timestamp::from_millis(origin.at_ms)),
+        cause: None,
+        failures: failures.map(|failures| FailedAttempts {
+            count: failures.attempts,
+            last_error: decrypted(&failures.last_error),
+            retried: None,
+        }),
+    };
+    summary.cause = group_id(&summary);
+    if is_held {
+        summary.reason.get_or_insert_with(|| "held after a restore, until `resume`".to_owned());
     }
+    summary
+}
 
-    /// What is wrong with the saga; `None` unless it is blocked or failing.
-    pub(super) fn trouble(&self) -> Option<Trouble> {
-        if matches!(self.state, SagaState::Paused | SagaState::Stuck)
-            && let Some(reason) = &self.reason
-        {
-            return Some(Trouble { state: self.state.as_str(), cause: cause_of_blocker(reason) });
-        }
-        let failures = self.failures.as_ref()?;
-        Some(Trouble { state: "failing", cause: pattern(&failures.last_error) })
+/// What is wrong with the saga; `None` unless it is blocked or failing.
+pub(super) fn trouble(saga: &SagaSummary) -> Option<Trouble> {
+    if matches!(saga.state, SagaState::Paused | SagaState::Stuck)
+        && let Some(reason) = &saga.reason
+    {
+        return Some(Trouble { state: saga.state.as_str(), cause: cause_of_blocker(reason) });
     }
+    let failures = saga.failures.as_ref()?;
+    Some(Trouble { state: "failing", cause: pattern(&failures.last_error) })
+}
 
-    /// A hash that is equal for the sagas of one command that have the same trouble and the same code.
-    fn group_id(&self) -> Option<String> {
-        let Trouble { state, cause } = self.trouble()?;
-        let code = self.code.as_deref().unwrap_or_default();
-        let group = [self.command.as_str(), state, code, &cause].join("\0");
-        Some(format!("{:016x}", xxh3_64(group.as_bytes())))
-    }
+/// A hash that is equal for the sagas of one command that have the same trouble and the same code.
+fn group_id(saga: &SagaSummary) -> Option<String> {
+    let Trouble { state, cause } = trouble(saga)?;
+    let code = saga.code.as_deref().unwrap_or_default();
+    let group = [saga.command.as_str(), state, code, &cause].join("\0");
+    Some(format!("{:016x}", xxh3_64(group.as_bytes())))
 }
 
 /// Masks the parts of a blocker's `reason` that differ between sagas, but keeps the name of the compensation or step.
@@ -180,7 +132,7 @@ fn masked(text: &str) -> String {
 }
 
 /// The names of the operators' requests that apply to the saga with this `record`.
-pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static str> {
+pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<String> {
     let block = record.block.as_ref();
     let actions = [
         ("retry", block.is_some()),
@@ -189,7 +141,7 @@ pub(super) fn actions(record: &SagaRecord, has_answered: bool) -> Vec<&'static s
         ("replace", block.is_some() && record.is_compensating),
         ("cancel", !has_answered),
     ];
-    actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
+    actions.iter().filter(|(_, applies)| *applies).map(|(action, _)| (*action).to_owned()).collect()
 }
 
 #[cfg(test)]

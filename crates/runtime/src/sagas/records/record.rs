@@ -17,10 +17,10 @@
 use catga_vocabulary::payload_hash;
 use catga_vocabulary::saga::StepRequest;
 use prost::Message;
-use serde::{Deserialize, Serialize};
 
 use super::event::{MissedEvents, Plan, SagaChange, Skip};
 use crate::base::error_texts::shortened;
+use crate::sagas::SagaState;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::time::{Clock, Time};
 
@@ -270,39 +270,6 @@ impl SagaRecord {
             None if self.is_compensating => SagaState::Compensating,
             None if self.is_running() => SagaState::Running,
             None => SagaState::Waiting,
-        }
-    }
-}
-
-/// The state of a saga.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum SagaState {
-    /// A step runs or is due.
-    Running,
-    /// The saga waits for a timer, an event, a child or a retry.
-    Waiting,
-    /// The function is blocked until an operator intervenes or a new release is deployed.
-    Paused,
-    /// The function has ended, and children or compensations are left.
-    Compensating,
-    /// A compensation is blocked until an operator intervenes.
-    Stuck,
-    /// Nothing is left to do.
-    Ended,
-}
-
-impl SagaState {
-    /// The name of the state in metrics, logs and JSON.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Waiting => "waiting",
-            Self::Paused => "paused",
-            Self::Compensating => "compensating",
-            Self::Stuck => "stuck",
-            Self::Ended => "ended",
         }
     }
 }

@@ -5,72 +5,18 @@
 //! spends neither time nor memory on them.
 
 use catga_vocabulary::{EventMeta, Position, Timestamp};
-use serde::Serialize;
 
 use super::event::{SagaChange, SagaEvent};
 use super::note::Note;
+use crate::sagas::{Callee, FailedAttempts, SagaRepair};
 
-/// A request of an operator that has changed a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct SagaRepair {
-    /// When the repair was recorded.
-    pub at: Timestamp,
-    /// `retry`, `skip`, `accept`, `replace` or `settle`.
-    pub action: &'static str,
-    /// The index of the repaired step; `None` for `retry`.
-    pub step: Option<u32>,
-    /// The operator's name, if it was given with [`SagaHandle::by`](crate::sagas::SagaHandle::by).
-    pub operator: Option<String>,
-}
-
-/// The failed attempts at a step or at a compensation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct FailedAttempts {
-    /// The number of failed attempts.
-    pub count: u32,
-    /// The error of the last failed attempt. Once the step has finished, the text has at most 256 bytes.
-    pub last_error: String,
-    /// The due time of the attempt after the last failure. It is in the future while the step waits for that retry.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub retried: Option<Timestamp>,
-}
-
-impl FailedAttempts {
-    /// Adds the count of the `earlier` attempts to `self`. The error and the time remain those of `self`.
-    pub(crate) fn after(self, earlier: Option<&Self>) -> Self {
-        let earlier_count = earlier.map_or(0, |earlier| earlier.count);
-        Self { count: self.count.saturating_add(earlier_count), ..self }
-    }
-
-    /// The failed attempts that `note` reports, if any.
-    pub(crate) fn of(note: &Note) -> Option<Self> {
-        (note.failures > 0).then(|| Self {
-            count: note.failures,
-            last_error: note.last_error.clone(),
-            retried: Some(Timestamp::from_millis(note.retried_ms)),
-        })
-    }
-}
-
-/// Another application that runs a step or a compensation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Callee {
-    /// The name of the application.
-    pub application: String,
-    /// The position of the command's effect in that application's journal. `None` until the application has answered
-    /// that the command has run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub position: Option<Position>,
-}
-
-impl Callee {
-    pub(crate) fn new(application: &str, position: Option<Position>) -> Self {
-        Self { application: application.to_owned(), position }
-    }
+/// The failed attempts that `note` reports, if any.
+pub(crate) fn failures_in(note: &Note) -> Option<FailedAttempts> {
+    (note.failures > 0).then(|| FailedAttempts {
+        count: note.failures,
+        last_error: note.last_error.clone(),
+        retried: Some(Timestamp::from_millis(note.retried_ms)),
+    })
 }
 
 /// What the status shows of a run in addition to its history.
@@ -145,13 +91,14 @@ impl RunDetails {
             _ if self.outcome.is_some() => &mut step.compensation,
             _ => &mut step.own,
         };
-        if let Some(failures) = event.note.as_deref().and_then(FailedAttempts::of) {
+        if let Some(failures) = event.note.as_deref().and_then(failures_in) {
             attempts.failures = Some(failures.after(attempts.failures.as_ref()));
         }
 
         match change {
             SagaChange::Called(work) => {
-                attempts.callee = Some(Callee::new(&work.application, None))
+                attempts.callee =
+                    Some(Callee { application: work.application.clone(), position: None })
             }
             SagaChange::Settled(settlement) => {
                 if let Some(callee) = &mut attempts.callee {
@@ -191,7 +138,7 @@ impl RunDetails {
 
         self.repairs.push(SagaRepair {
             at,
-            action,
+            action: action.to_owned(),
             step: (action != "retry").then_some(event.step),
             operator: operator.filter(|name| !name.is_empty()).cloned(),
         });

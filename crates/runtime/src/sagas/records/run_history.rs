@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catga_vocabulary::Timestamp;
 
-pub use self::compensation::CompensationState;
 pub(crate) use self::recorded_step::RecordedStep;
 use super::event::{RunStart, StepKind, StoredResult};
 use super::remote_step::SettledSteps;

@@ -17,30 +17,10 @@
 //! The other states are computed when an operator asks for the status.
 
 use catga_journal::failpoints::Failpoint;
-use serde::Serialize;
 
 use super::{RecordedStep, RunHistory};
 use crate::command::stored::StoredCommand;
 use crate::sagas::records::event::{ResultKind, StepKind, StoredResult};
-
-/// The state of the compensation of a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum CompensationState {
-    /// The outcome of the saga decides whether it runs.
-    Recorded,
-    /// It has to run.
-    Due,
-    /// It has run.
-    Done,
-    /// An operator has skipped it.
-    Skipped,
-    /// It never runs.
-    NotNeeded,
-    /// It has to run, and waits for an operator.
-    Stuck,
-}
 
 impl RunHistory {
     /// The step to compensate next, and its compensation.

@@ -9,9 +9,10 @@ use catga_vocabulary::{Timestamp, payload_hash};
 use prost::Message;
 
 use super::recorded_step::Completion;
-use super::{CompensationState, LastCommand, RecordedStep, RunHistory, RunOutcome};
+use super::{LastCommand, RecordedStep, RunHistory, RunOutcome};
 use crate::calls::RemoteWork;
 use crate::command::stored::StoredCommand;
+use crate::sagas::CompensationState;
 use crate::sagas::records::event::{
     EventCursor, MissedEvents, Plan, SagaChange, SagaEvent, StepKind, StoredResult,
 };

@@ -13,7 +13,7 @@
 
 use catga_vocabulary::Timestamp;
 
-use super::CompensationState;
+use crate::sagas::CompensationState;
 use crate::sagas::records::event::{Plan, StoredResult};
 use crate::sagas::records::remote_step::RemoteStep;
 
