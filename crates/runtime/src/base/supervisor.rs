@@ -63,7 +63,7 @@ pub(crate) struct Supervisor {
     host: Arc<dyn Host>,
     /// `limits.stall_wait`: work has stalled once it has been due for this long without advancing.
     stall_wait: Duration,
-    /// True if an operator has started the node with its work items on [`hold`].
+    /// True if an operator has started the node in [`safe_mode`].
     is_in_safe_mode: bool,
     suspects: Suspects,
     /// Each piece of work by its kind and name. The references are weak, so dropped work is not reported as stalled. An
@@ -103,12 +103,12 @@ impl Supervisor {
         Work(state)
     }
 
-    /// True if the work items are on hold, so that none of them begins an attempt in this process.
+    /// True in safe mode, in which no subscriber, bridge or scheduled work begins an attempt in this process.
     pub(crate) fn is_in_safe_mode(&self) -> bool {
         self.is_in_safe_mode
     }
 
-    /// The findings about work items on hold, and about work that fails or has stalled.
+    /// The findings about safe mode, and about work that fails or has stalled.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut found = Vec::new();
         if self.is_in_safe_mode {

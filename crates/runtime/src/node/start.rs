@@ -40,7 +40,7 @@ pub(super) struct Starting {
     pub(super) name: NodeName,
     pub(super) host: Arc<dyn Host>,
     pub(super) limits: Limits,
-    /// True if an operator has set CATGA_HOLD_JOBS, so that no work item may begin an attempt in this process.
+    /// True if an operator has set `CATGA_HOLD_JOBS`.
     pub(super) is_in_safe_mode: bool,
     /// True if the program has settings, an inbox or an export, so that a journal in memory may be a mistake.
     pub(super) is_service: bool,

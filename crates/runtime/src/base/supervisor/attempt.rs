@@ -57,7 +57,7 @@ pub(crate) enum Interrupted {
 
 impl Work {
     /// Runs the program's `code` for `item`, and catches its panic. If an operator has started the node with
-    /// `CATGA_HOLD_JOBS=true` and this work is a work item, the call waits forever instead.
+    /// `CATGA_HOLD_JOBS=true` and safe mode stops this work, the call waits forever instead.
     ///
     /// `item` must have the same hash after a restart, because crashes are counted by that hash.
     ///
@@ -97,7 +97,7 @@ impl Work {
     ) -> Result<(Attempt, impl Future<Output = ()> + Send), Interrupted> {
         let supervisor = &*self.0.supervisor;
         if self.is_in_safe_mode() {
-            // Wait forever: work items stay on hold until the process ends.
+            // Wait forever: safe mode lasts until the process ends.
             std::future::pending::<()>().await;
         }
 
@@ -113,7 +113,7 @@ impl Work {
     }
 
     /// Begins an attempt at `item`, which lasts until the result is dropped. This is for code that cannot be
-    /// interrupted, such as a fold. The attempt begins at once, even if work items are on hold or another suspect has
+    /// interrupted, such as a fold. The attempt begins at once, even in safe mode or if another suspect has
     /// its turn.
     pub(crate) fn begin(&self, item: impl Hash) -> Result<Attempt, Interrupted> {
         self.begin_suspected(self.suspicion(item))

@@ -33,7 +33,7 @@ impl WorkKind {
 
     /// True for the kinds that do not run if an operator starts the node with `CATGA_HOLD_JOBS=true`. Tables and
     /// projections keep folding, since commands and queries wait for them.
-    pub(super) fn can_be_held(self) -> bool {
+    pub(super) fn stops_in_safe_mode(self) -> bool {
         !matches!(self, Self::Table | Self::Projection)
     }
 }

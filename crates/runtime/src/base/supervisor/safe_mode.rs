@@ -5,8 +5,7 @@ use catga_host::Environment;
 
 use crate::{Finding, FindingCode, StartFault};
 
-/// Every program reads this variable, even one that loads no configuration, so that an operator can put the work items
-/// on hold without a new release.
+/// Every program reads this variable, even one that loads no configuration, so that an operator needs no new release.
 const VARIABLE: &str = "CATGA_HOLD_JOBS";
 
 /// True if the environment asks for safe mode.

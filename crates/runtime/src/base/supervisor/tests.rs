@@ -1,4 +1,4 @@
-//! Tests the findings, time limits, crash detection and hold of the supervisor.
+//! Tests the findings, time limits, crash detection and safe mode of the supervisor.
 
 use std::future::pending;
 use std::mem::forget;
@@ -127,7 +127,7 @@ async fn nothing_is_written_after_an_orderly_stop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hold_stops_jobs_and_no_folds() {
+async fn safe_mode_stops_jobs_and_no_folds() {
     let supervisor =
         Supervisor::start(Arc::new(TokioHost::current()), None, STALL_WAIT, true, Arc::default());
     let attempt = |kind| supervisor.work(kind, "a").attempt(1, LIMIT, async {}).now_or_never();

@@ -128,7 +128,7 @@ impl Work {
 
     /// True if this work must not run, because an operator has started the node with `CATGA_HOLD_JOBS=true`.
     pub(super) fn is_in_safe_mode(&self) -> bool {
-        self.0.supervisor.is_in_safe_mode && self.0.kind.can_be_held()
+        self.0.supervisor.is_in_safe_mode && self.0.kind.stops_in_safe_mode()
     }
 
     /// Applies `change`. If that turns idle work into due work, the clock starts now.
@@ -168,7 +168,7 @@ impl Work {
             {
                 FindingCode::WorkFailing.finding(format!("{self} cannot continue: {error}"))
             }
-            // Do not report a stall if the work items are on hold: it is expected, and the hold has its own finding.
+            // Do not report a stall in safe mode: it is expected, and safe mode has its own finding.
             _ if self.is_stalled() && !self.is_in_safe_mode() => {
                 let cause = match self.0.progress.lock().attempts_running {
                     0 => "see its status and the log",

@@ -115,7 +115,7 @@ fn cause_of_blocker(reason: &str) -> String {
 
     // Mask each dot-separated part on its own. Otherwise `charge.v2` and `refund.v2` would both be masked whole, as
     // ids.
-    let without_numbers = |name: &str| String::from_iter(name.split_inclusive('.').map(cause));
+    let without_numbers = |name: &str| String::from_iter(name.split_inclusive('.').map(pattern));
     let name = if is_compensation {
         name.to_owned()
     } else if let Some((label, _key)) = name.split_once('/') {
