@@ -57,14 +57,11 @@ enum Condition {
     Forced,
 }
 
-impl Node {
-    /// Lists, retries and discards the dead letters of subscribers, bridges, tables and jobs.
-    pub fn letters(&self) -> Letters<'_> {
-        Letters { node: self, kinds: &[], source: None, cause: None, whole_cause: None }
-    }
-}
-
 impl<'a> Letters<'a> {
+    pub(crate) fn all_of(node: &'a Node) -> Self {
+        Self { node, kinds: &[], source: None, cause: None, whole_cause: None }
+    }
+
     /// Limits [`list`](Self::list) and [`groups`](Self::groups) to these kinds. An empty slice means all kinds.
     #[must_use]
     pub fn with_kinds(self, kinds: &'a [LetterKind]) -> Self {

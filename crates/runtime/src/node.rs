@@ -33,7 +33,6 @@ pub(crate) mod call;
 pub(crate) mod causation;
 pub(crate) mod cluster_changes;
 pub(crate) mod cluster_view;
-mod current_views;
 mod dispatch;
 pub(crate) mod durability;
 mod features;
@@ -54,20 +53,19 @@ pub(crate) mod questions;
 pub(crate) mod remote_dispatch;
 pub(crate) mod route_keys;
 mod scheduling;
-mod serving;
 mod shutdown;
 pub(crate) mod start;
-mod subscribers;
 pub(crate) mod unexported;
 
 use std::any::TypeId;
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use catga_config::Settings;
-use catga_host::{Host, Task, timeout};
+use catga_host::{BoxFuture, Connection, Host, Listener, StopSignals, Task, timeout};
 use catga_vocabulary::{
     Command, Contract, Event, Fault, Message, NodeName, Outcome, Position, Query, Registry,
 };
@@ -80,8 +78,9 @@ use self::health::checks::Checks;
 use self::inventory::Inventory;
 use self::metrics::Gauges;
 use self::modules::ModuleParts;
+use self::questions::Responders;
+use self::route_keys::RouteRecords;
 use self::scheduling::Scheduling;
-use self::serving::Serving;
 use crate::applications::Applications;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
@@ -102,7 +101,7 @@ use crate::read_models::tables::Tables;
 use crate::read_models::tables::watch::TableWatch;
 use crate::sagas::operators::outlines::SagaOutline;
 use crate::subscribers::Subscriptions;
-use crate::{Asking, Client, ClusterView, Limits, Sending};
+use crate::{Asking, Client, ClusterView, Limits, OpenListener, Sending, StartFault};
 
 /// A running node, to which commands, queries and events are sent.
 ///
@@ -214,6 +213,19 @@ pub(crate) struct Monitoring {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) gauges: Gauges,
     pub(crate) checks: Checks,
+}
+
+/// What a node and its server pass to each other.
+pub(crate) struct Serving {
+    /// The listener that has been open since the start. It closes with the node, unless a server has taken it over.
+    listener: Option<Arc<dyn OpenListener>>,
+    /// The signal handler that was used during the start, until a server takes it over.
+    signals: Mutex<Option<StopSignals>>,
+    /// The URL of the node, which its server sets.
+    endpoint: OnceLock<String>,
+    responders: Responders,
+    routes: RouteRecords,
+    has_edge_layers: bool,
 }
 
 impl Node {
@@ -398,13 +410,142 @@ impl Node {
     pub fn has_peers(&self) -> bool {
         self.0.context.peers.is_some()
     }
-}
 
-impl NodeInner {
-    /// The reason why this node is unfit to lead, and would pass the leadership on at once if it were elected; `None`
-    /// if the node can lead.
-    fn reason_to_yield(&self) -> Option<String> {
-        self.commands.releases.reason_to_yield().or_else(|| self.table_watch.reason())
+    /// The URL of the node, such as `http://localhost:5001`, if it serves HTTP.
+    pub fn endpoint(&self) -> Option<&str> {
+        self.0.serving.endpoint.get().map(String::as_str)
+    }
+
+    /// Sets the URL of the node. Later calls are ignored.
+    pub fn set_endpoint(&self, endpoint: impl Into<String>) {
+        let endpoint = self.0.serving.endpoint.get_or_init(|| endpoint.into());
+        // A balanced node announces its URL to its peers.
+        if let Some(balance) = &self.0.commands.balancer.balance {
+            balance.directory.set_endpoint(endpoint);
+        }
+    }
+
+    /// Takes over the handler of stop signals that was used while the node started, if there is one. A signal that has
+    /// arrived since the start is not lost.
+    pub fn take_signals(&self) -> Option<StopSignals> {
+        self.0.serving.signals.lock().take()
+    }
+
+    /// Keeps the signal handler of the start for [`take_signals`](Self::take_signals).
+    pub(crate) fn keep_signals(&self, signals: StopSignals) {
+        *self.0.serving.signals.lock() = Some(signals);
+    }
+
+    /// The address of the listener that was opened at startup, unless that listener is only for peers.
+    pub fn listening_at(&self) -> Option<SocketAddr> {
+        let listener = self.0.serving.listener.as_ref()?;
+        listener.is_for_clients().then(|| listener.local_addr())
+    }
+
+    /// Takes over the listener that was opened while the node started. Returns `None` if no listener was opened, if it
+    /// was taken before, or if the node has stopped.
+    ///
+    /// # Cancel safety
+    /// Dropping the future may close the listener.
+    pub async fn take_listener(&self) -> Option<Listener> {
+        match &self.0.serving.listener {
+            Some(listener) => listener.take().await,
+            None => None,
+        }
+    }
+
+    /// Serves the connection of a peer, which was upgraded from HTTP, until the connection ends. Returns false if the
+    /// node has no peers. The future does not keep the node running.
+    ///
+    /// # Cancel safety
+    /// Dropping the future ends the connection.
+    pub fn accept_peer(&self, connection: Connection) -> impl Future<Output = bool> + Send + use<> {
+        // This is outside the `async` block, so that the future holds no reference to the node.
+        let served = self.0.context.peers.as_ref().map(|peers| peers.accept(connection));
+        async move {
+            match served {
+                Some(served) => {
+                    served.await;
+                    true
+                }
+                None => false,
+            }
+        }
+    }
+
+    /// Returns the output of a `run` whose reads of projections have seen each acknowledged write.
+    #[doc(hidden)]
+    pub async fn with_current_views<F: Future>(
+        &self,
+        run: impl Fn() -> F,
+    ) -> Result<F::Output, Fault> {
+        let context = &self.0.context;
+        let applied = context.journal.applied().get();
+        let had_folded_all =
+            self.0.projections.0.iter().all(|projector| projector.folded.get() >= applied);
+
+        let mut trial = pin!(Reads::Trial.scope(run()));
+        let output = trial.as_mut().await;
+        if trial.reads() != Reads::TrialWithView || (had_folded_all && !self.has_peers()) {
+            return Ok(output);
+        }
+
+        let projections = self.projection_views();
+        Box::pin(projections.catch_up(context)).await?;
+        if had_folded_all && context.journal.applied().get() == applied {
+            return Ok(output);
+        }
+        Ok(Box::pin(Reads::confirmed_on(context).scope(run())).await)
+    }
+
+    /// Polls an axum handler of the program, whose reads of a `View` are refused until it has caught up.
+    #[doc(hidden)]
+    pub fn in_axum_handler<F: Future>(
+        &self,
+        handler: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        // The views of such a node are always current, and nothing would exempt its commands from the refusal.
+        let reads =
+            if self.0.has_unwaiting_reader { Reads::Unconfirmed } else { Reads::AxumHandler };
+        reads.scope(handler)
+    }
+
+    /// All projections of the node.
+    fn projection_views(&self) -> Views {
+        Views::new(self.0.projections.0.iter().map(|projector| projector.folded.clone()).collect())
+    }
+
+    /// Fails if the node may not acknowledge the commands of a server's clients, since it could lose them.
+    #[doc(hidden)]
+    pub fn check_durability(&self) -> Result<(), StartFault> {
+        self.0.program.durability.check(&*self.0.context.journal)
+    }
+
+    /// Shuts down gracefully. Returns true if all calls and deliveries in flight completed. A second call returns at
+    /// once. A node with exports first stops serving them, and waits up to `drain_wait` for their running handlers.
+    ///
+    /// 1. The node rejects new calls, and waits up to [`Limits::drain_wait`](crate::Limits::drain_wait) for the work in
+    ///    flight: calls, jobs, saga steps, and deliveries to subscribers with `each = "cluster"`. Those subscribers
+    ///    then record their cursors. The jobs, steps and deliveries can still call the node, and in the first half of
+    ///    `drain_wait` they can also call its sagas. While the node waits, it still commits the commands of its peers.
+    ///    Singletons are dropped at once. The holders of all other leases lose them at the end of this step, and the
+    ///    node releases those leases.
+    /// 2. A leader transfers its leadership within 5 s.
+    /// 3. Deliveries to subscribers with `each = "node"` have the rest of `drain_wait` to complete, and can still call
+    ///    the node. If the node has sagas and a data directory, these subscribers begin no new delivery after step 1.
+    ///    A node with [scheduled backups](crate::Builder::backup_every) then makes a last one, for up to 15 s, unless
+    ///    they have everything. Then the listener for peers closes.
+    /// 4. The node writes the cursors of those subscribers, writes the last checkpoints of its projections, and closes
+    ///    its tables. Each of the three may take up to 10 s. Finally it closes the journal.
+    ///
+    /// Code that blocks its thread cannot be stopped. The node stops 5 s later without it, but dropping the runtime of
+    /// tokio still waits for that thread: end the process if this returns false.
+    ///
+    /// # Cancel safety
+    /// After dropping the future, the node keeps draining and calls in flight continue.
+    pub fn shutdown(&self) -> BoxFuture<'_, bool> {
+        // Boxed, so that this crate compiles it, instead of every program.
+        Box::pin(shutdown::drain_and_stop(self))
     }
 }
 

@@ -27,8 +27,8 @@ const RUNTIME_LAYERS: &[&str] = &[
     "jobs",
     "maintenance",
     "applications",
-    "node",
     "dead_letters",
+    "node",
 ];
 
 /// The features that run scheduled work import none of [`READERS`], so that each group can change without the other.
@@ -37,7 +37,8 @@ const READERS: &[&str] = &["history", "read_models", "subscribers"];
 
 /// The modules of the runtime that may import `node`, because they use a whole node as a program does. For example,
 /// an export sends the commands of another application to its node, and a singleton is given a `Node`.
-const USERS_OF_NODE: &[&str] = &["applications", "history/event_lines", "leases/singleton"];
+const USERS_OF_NODE: &[&str] =
+    &["applications", "dead_letters", "history/event_lines", "leases/singleton"];
 
 const HTTP: &str = "crates/http/src/";
 const HTTP_LAYERS: &[&str] = &[

@@ -11,7 +11,6 @@ use catga_config::{SETTINGS, Settings};
 use catga_host::{Environment, Host};
 use catga_journal::{Guarantees, Journal, Survives};
 
-use super::Node;
 use crate::StartFault;
 
 /// True if cargo has started this process, and it is a debug build or a test. Such a process is no deployment.
@@ -91,14 +90,6 @@ impl Durability {
         }
         let remedy = if remedy.is_empty() { "give the journal three replicas" } else { remedy };
         Err(StartFault::Durability { log, survives, required: self.required, remedy })
-    }
-}
-
-impl Node {
-    /// Fails if the node may not acknowledge the commands of a server's clients, since it could lose them.
-    #[doc(hidden)]
-    pub fn check_durability(&self) -> Result<(), StartFault> {
-        self.0.program.durability.check(&*self.0.context.journal)
     }
 }
 

@@ -28,6 +28,7 @@ use catga_vocabulary::Timestamp;
 use prometheus_client::registry::Registry;
 
 use self::unstarted::UnstartedWork;
+use super::parts;
 use crate::base::context::NodeContext;
 use crate::base::metrics::PageFormat;
 use crate::base::part::Part;
@@ -105,7 +106,7 @@ impl Node {
     /// The fill levels of all bounded tables and queues. Each level returns to its idle value when the load ends.
     pub fn held(&self) -> Vec<FillLevel> {
         let mut levels = Vec::new();
-        for part in self.parts() {
+        for part in parts::of(self) {
             part.held(&mut levels);
         }
         levels
@@ -182,7 +183,7 @@ fn blocking_findings(node: &Node) -> Vec<Finding> {
 /// The problems that do not keep the node from serving.
 fn degrading_findings(node: &Node) -> Vec<Finding> {
     let mut found = Vec::new();
-    for part in node.parts() {
+    for part in parts::of(node) {
         part.findings(&node.0.context, &mut found);
     }
     found

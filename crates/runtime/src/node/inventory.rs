@@ -10,9 +10,9 @@ use catga_vocabulary::{
     StreamPlace,
 };
 
+use crate::Node;
 use crate::jobs::schedules::CheckedSchedule;
 use crate::leases::singleton::Singleton;
-use crate::{Node, StoredCatalog};
 
 /// The declarations of one node, collected while it is built.
 #[derive(Clone, Debug, Default)]
@@ -84,19 +84,6 @@ pub(crate) struct ReaderVisitor<'a> {
     /// The kind of the reader, as in [`DeclaredEvent::readers`].
     kind: &'static str,
     name: &'static str,
-}
-
-impl Node {
-    /// The names and shapes that the journal has stored.
-    ///
-    /// # Errors
-    /// When the node cannot catch up with the journal, or cannot read it.
-    #[doc(hidden)]
-    pub async fn stored_catalog(&self) -> Result<StoredCatalog, Fault> {
-        self.0.context.current_journal().await?;
-        let stored = self.0.commands.releases.catalog.current().await?;
-        Ok(StoredCatalog::clone(&stored))
-    }
 }
 
 impl Inventory {

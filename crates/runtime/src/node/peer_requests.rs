@@ -196,6 +196,12 @@ impl NodeInner {
         let head = balancer.own_head(has_handler);
         ForwardResponse::Announced { announcement: own.map(Box::new), head }
     }
+
+    /// The reason why this node is unfit to lead, and would pass the leadership on at once if it were elected; `None`
+    /// if the node can lead.
+    pub(super) fn reason_to_yield(&self) -> Option<String> {
+        self.commands.releases.reason_to_yield().or_else(|| self.table_watch.reason())
+    }
 }
 
 /// How long the response to a batch must wait for `request`, if the request is still running.

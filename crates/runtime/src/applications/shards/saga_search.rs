@@ -39,44 +39,28 @@ pub(crate) struct WantedSaga {
     tenant: Option<String>,
 }
 
-impl Node {
-    /// True if this node belongs to a shard.
-    #[doc(hidden)]
-    pub fn is_shard(&self) -> bool {
-        self.0.applications.shard.is_some()
-    }
-
-    /// True if this node belongs to a shard, and no key leads `command` to one of its shards.
-    #[doc(hidden)]
-    pub fn lacks_shard_key(&self, command: &str) -> bool {
-        self.0.applications.lacks_shard_key(command)
-    }
-
-    /// Finds the recorded call that began a saga, on this shard or on another one. The saga is identified by its
-    /// `command`, its idempotency `key`, and the context of its `caller`.
-    #[doc(hidden)]
-    pub async fn recorded_call(
-        &self,
-        command: &str,
-        key: &str,
-        caller: &Context,
-    ) -> Result<RecordedCall, Fault> {
-        let wanted = WantedSaga {
-            command: command.into(),
-            key: key.into(),
-            key_owner: caller.key_owner.as_deref().map(Into::into),
-            principal: caller.principal.as_deref().map(Into::into),
-            tenant: caller.tenant.as_deref().map(Into::into),
-        };
-        let calls = &self.0.scheduling.calls;
-        match (find_here(&self.0.scheduling.sagas, &wanted).await, &self.0.applications.shard) {
-            (Err(fault), Some(shard))
-                if fault.code() == FaultCode::NotFound && calls.catalog.is_sharded(command) =>
-            {
-                (shard.search)(shard, calls, wanted).await
-            }
-            (found, _) => found,
+/// Implements [`Node::recorded_call`].
+pub(crate) async fn find(
+    node: &Node,
+    command: &str,
+    key: &str,
+    caller: &Context,
+) -> Result<RecordedCall, Fault> {
+    let wanted = WantedSaga {
+        command: command.into(),
+        key: key.into(),
+        key_owner: caller.key_owner.as_deref().map(Into::into),
+        principal: caller.principal.as_deref().map(Into::into),
+        tenant: caller.tenant.as_deref().map(Into::into),
+    };
+    let calls = &node.0.scheduling.calls;
+    match (find_here(&node.0.scheduling.sagas, &wanted).await, &node.0.applications.shard) {
+        (Err(fault), Some(shard))
+            if fault.code() == FaultCode::NotFound && calls.catalog.is_sharded(command) =>
+        {
+            (shard.search)(shard, calls, wanted).await
         }
+        (found, _) => found,
     }
 }
 
