@@ -12,10 +12,13 @@ use catga_journal::store::BlockCache;
 use catga_journal::{EventScan, Journal, RecordedOutcome, Role};
 use catga_telemetry::NodeTracer;
 use catga_vocabulary::{
-    Condition, Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel, RecordedEvent,
-    StreamName,
+    Condition, Fault, FaultCode, IdCheck, NodeName, Offset, Outcome, Position, ReadLevel,
+    RecordedEvent, StreamName,
 };
 
+use super::placement::HashedShard;
+use super::reads::{Reads, naming_local};
+use super::shard_rule::OwnIds;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::findings::FindingStore;
@@ -30,6 +33,9 @@ use crate::{Backups, Limits, PeerCalls};
 
 /// The backoff between two requests for the confirmed head: short, so that a read continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
+
+/// How long a read keeps asking for a leader. An election takes about half of that.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
 /// The shared parts of a node. All of them exist before the node runs its first command.
 #[derive(Debug)]
@@ -140,7 +146,7 @@ impl NodeContext {
 
     /// Requests the confirmed head in a cluster, and repeats the request until it succeeds or can no longer succeed.
     /// No request is repeated after the time `last_try`.
-    pub(super) async fn head_of_any_leader(&self, last_try: Duration) -> Result<Position, Fault> {
+    async fn head_of_any_leader(&self, last_try: Duration) -> Result<Position, Fault> {
         for repeated in 0.. {
             // Fail at once, with the reason, if the journal is unavailable: it would confirm nothing.
             if let Some(why) = self.journal.unavailable() {
@@ -172,6 +178,93 @@ impl NodeContext {
     pub(crate) async fn current_journal(&self) -> Result<&dyn Journal, Fault> {
         self.lifecycle.check_call()?;
         self.confirmed_head(self.limits.deadline).await.map(|_| &*self.journal)
+    }
+
+    #[inline]
+    pub(crate) fn has_tenants(&self) -> bool {
+        self.tenant_rules.get().is_some_and(|rules| rules.are_separate)
+    }
+
+    /// Refuses a `tenant` unless the program has declared that it has tenants.
+    #[inline]
+    pub(crate) fn check_tenant(&self, tenant: Option<&str>) -> Result<(), Fault> {
+        tenant.map_or(Ok(()), |tenant| self.check_named_tenant(tenant))
+    }
+
+    fn check_named_tenant(&self, tenant: &str) -> Result<(), Fault> {
+        if !self.has_tenants() {
+            return Err(Fault::internal(
+                "the call has a tenant, and the program has declared none; add `.separate_tenants()` to the builder",
+            ));
+        }
+        if tenant.is_empty() {
+            return Err(Fault::invalid("the tenant of the call is empty"));
+        }
+        Ok(())
+    }
+
+    /// Connects `backups` to the store that their URL names, in which other shards may have their folders.
+    pub(crate) fn locate_backups(&self, backups: Backups) -> Backups {
+        let backups = (self.locate)(backups);
+        match &self.copied.of_shard {
+            Some(rule) => backups.beside_shards(rule.names()),
+            None => backups,
+        }
+    }
+
+    /// The shard for which a new saga draws its ids, if any.
+    pub(crate) async fn shard_of_saga_ids(&self) -> Result<Option<HashedShard>, Fault> {
+        let Some(rule) = &self.copied.of_shard else { return Ok(None) };
+        Ok(rule.own_ids(&*self.journal).await?.map(|ids| ids.shard))
+    }
+
+    /// The check for the ids of a subscriber that handles the event at `offset`. `None` without shards.
+    pub(crate) async fn ids_of_delivery(
+        &self,
+        offset: Offset,
+    ) -> Result<Option<Arc<IdCheck>>, Fault> {
+        let Some(rule) = &self.copied.of_shard else { return Ok(None) };
+        Ok(Some(match rule.own_ids(&*self.journal).await? {
+            Some(OwnIds { since, shard }) if offset > since => shard.id_check(),
+            _ => Arc::clone(rule).unplaced_ids(),
+        }))
+    }
+
+    /// True if this node is known to have applied each write that the current call must see.
+    #[inline]
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.peers.is_none() || Reads::current(self) == Reads::confirmed_on(self)
+    }
+
+    /// Keeps a follower from working in bulk, which would make reads staler.
+    #[inline]
+    pub(crate) fn note_reader(&self) {
+        if self.peers.is_some() {
+            self.journal.note_reader();
+        }
+    }
+
+    /// True if the current call has waited for a read level on this node, or has chosen to wait for none.
+    pub(crate) fn has_read_level(&self) -> bool {
+        let reads = Reads::current(self);
+        matches!(reads, Reads::Local | Reads::Session) || reads == Reads::confirmed_on(self)
+    }
+
+    /// Precedes a read that has no level of its own, such as one of `States`. Outside of a query and a `Tx`, it waits
+    /// as a query does by default.
+    pub(crate) async fn before_read(&self) -> Result<(), Fault> {
+        if self.peers.is_none() || self.has_read_level() {
+            self.note_reader();
+            return Ok(());
+        }
+        Box::pin(self.confirm_read(self.limits.deadline)).await
+    }
+
+    /// Waits for at most `limit` until this node has applied each acknowledged write.
+    pub(crate) async fn confirm_read(&self, limit: Duration) -> Result<(), Fault> {
+        let last_try = self.host.now().saturating_add(ELECTION_WAIT);
+        let head = timeout(&*self.host, limit, self.head_of_any_leader(last_try)).await;
+        head.unwrap_or_else(|_| Err(no_confirmed_head())).map(drop).map_err(naming_local)
     }
 }
 
@@ -223,7 +316,7 @@ pub(crate) fn check_incarnation(journal: &dyn Journal, seen: Position) -> Result
 }
 
 /// The fault of a wait for the confirmed head that has timed out.
-pub(super) fn no_confirmed_head() -> Fault {
+fn no_confirmed_head() -> Fault {
     not_reached("a confirmed head of the journal")
 }
 

@@ -7,15 +7,10 @@
 use std::cell::Cell;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-use catga_host::timeout;
 use catga_vocabulary::{CallSite, Fault, FaultCode, FaultReason};
 
-use crate::base::context::{NodeContext, no_confirmed_head};
-
-/// How long a read keeps asking for a leader. An election takes about half of that.
-const ELECTION_WAIT: Duration = Duration::from_secs(3);
+use crate::base::context::NodeContext;
 
 thread_local! {
     static CURRENT: Cell<Reads> = const { Cell::new(Reads::Unconfirmed) };
@@ -162,45 +157,6 @@ impl<F: Future> Future for ReadsScope<F> {
         let polled = this.future.poll(cx);
         *this.reads = CURRENT.get();
         polled
-    }
-}
-
-impl NodeContext {
-    /// True if this node is known to have applied each write that the current call must see.
-    #[inline]
-    pub(crate) fn is_confirmed(&self) -> bool {
-        self.peers.is_none() || Reads::current(self) == Reads::confirmed_on(self)
-    }
-
-    /// Keeps a follower from working in bulk, which would make reads staler.
-    #[inline]
-    pub(crate) fn note_reader(&self) {
-        if self.peers.is_some() {
-            self.journal.note_reader();
-        }
-    }
-
-    /// True if the current call has waited for a read level on this node, or has chosen to wait for none.
-    pub(crate) fn has_read_level(&self) -> bool {
-        let reads = Reads::current(self);
-        matches!(reads, Reads::Local | Reads::Session) || reads == Reads::confirmed_on(self)
-    }
-
-    /// Precedes a read that has no level of its own, such as one of `States`. Outside of a query and a `Tx`, it waits
-    /// as a query does by default.
-    pub(crate) async fn before_read(&self) -> Result<(), Fault> {
-        if self.peers.is_none() || self.has_read_level() {
-            self.note_reader();
-            return Ok(());
-        }
-        Box::pin(self.confirm_read(self.limits.deadline)).await
-    }
-
-    /// Waits for at most `limit` until this node has applied each acknowledged write.
-    pub(crate) async fn confirm_read(&self, limit: Duration) -> Result<(), Fault> {
-        let last_try = self.host.now().saturating_add(ELECTION_WAIT);
-        let head = timeout(&*self.host, limit, self.head_of_any_leader(last_try)).await;
-        head.unwrap_or_else(|_| Err(no_confirmed_head())).map(drop).map_err(naming_local)
     }
 }
 

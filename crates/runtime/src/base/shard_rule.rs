@@ -5,10 +5,9 @@
 use std::sync::Arc;
 
 use catga_host::BoxFuture;
-use catga_journal::{Backups, Journal};
+use catga_journal::Journal;
 use catga_vocabulary::{Fault, IdCheck, Offset, Staged, StreamKey, StreamName, Tag};
 
-use super::context::NodeContext;
 use super::placement::HashedShard;
 
 /// Checks what a program uses against the declarations of its `Shards`.
@@ -60,33 +59,4 @@ pub(crate) struct OwnIds {
     /// The offset at which the journal became this shard.
     pub(crate) since: Offset,
     pub(crate) shard: HashedShard,
-}
-
-impl NodeContext {
-    /// Connects `backups` to the store that their URL names, in which other shards may have their folders.
-    pub(crate) fn locate_backups(&self, backups: Backups) -> Backups {
-        let backups = (self.locate)(backups);
-        match &self.copied.of_shard {
-            Some(rule) => backups.beside_shards(rule.names()),
-            None => backups,
-        }
-    }
-
-    /// The shard for which a new saga draws its ids, if any.
-    pub(crate) async fn shard_of_saga_ids(&self) -> Result<Option<HashedShard>, Fault> {
-        let Some(rule) = &self.copied.of_shard else { return Ok(None) };
-        Ok(rule.own_ids(&*self.journal).await?.map(|ids| ids.shard))
-    }
-
-    /// The check for the ids of a subscriber that handles the event at `offset`. `None` without shards.
-    pub(crate) async fn ids_of_delivery(
-        &self,
-        offset: Offset,
-    ) -> Result<Option<Arc<IdCheck>>, Fault> {
-        let Some(rule) = &self.copied.of_shard else { return Ok(None) };
-        Ok(Some(match rule.own_ids(&*self.journal).await? {
-            Some(OwnIds { since, shard }) if offset > since => shard.id_check(),
-            _ => Arc::clone(rule).unplaced_ids(),
-        }))
-    }
 }

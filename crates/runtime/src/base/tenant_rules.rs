@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_vocabulary::{Context, Fault};
-
-use super::context::NodeContext;
+use catga_vocabulary::Context;
 
 /// What the program has declared about its tenants.
 #[derive(Debug, Default)]
@@ -34,30 +32,5 @@ impl TenantScope {
             Self::Of(tenant) => tenant.as_deref(),
             Self::All => None,
         }
-    }
-}
-
-impl NodeContext {
-    #[inline]
-    pub(crate) fn has_tenants(&self) -> bool {
-        self.tenant_rules.get().is_some_and(|rules| rules.are_separate)
-    }
-
-    /// Refuses a `tenant` unless the program has declared that it has tenants.
-    #[inline]
-    pub(crate) fn check_tenant(&self, tenant: Option<&str>) -> Result<(), Fault> {
-        tenant.map_or(Ok(()), |tenant| self.check_named_tenant(tenant))
-    }
-
-    fn check_named_tenant(&self, tenant: &str) -> Result<(), Fault> {
-        if !self.has_tenants() {
-            return Err(Fault::internal(
-                "the call has a tenant, and the program has declared none; add `.separate_tenants()` to the builder",
-            ));
-        }
-        if tenant.is_empty() {
-            return Err(Fault::invalid("the tenant of the call is empty"));
-        }
-        Ok(())
     }
 }
