@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use catga::Environment;
 use catga_cli::client::{Call, Client};
-use serde_json::Value;
+use catga_operator_api::passes::NewPass;
+use catga_operator_api::who_am_i::WhoAmI;
 
 use crate::supervisor::leader::as_operator;
 use crate::{Server, StatusAccess};
@@ -33,21 +34,22 @@ pub async fn dashboard_line(server: &Server, access: &StatusAccess) -> String {
     };
     let send = async |call| {
         let mut client = Client::new(vec![server.address()]).timeout(TIMEOUT);
-        client.send(&as_operator(call, server, variables)?).await.ok()?.json::<Value>()
+        client.send(&as_operator(call, server, variables)?).await.ok()
     };
-    let about = send(Call::get("/cluster/whoami")).await.filter(|it| it["hasPage"] == true);
-    let Some(about) = about else { return String::new() };
+    let about = send(Call::get("/cluster/whoami")).await;
+    let about = about.and_then(|answer| answer.json::<WhoAmI>());
+    let Some(about) = about.filter(|about| about.has_page) else { return String::new() };
     let at = format!("http://localhost:{}", server.address().port());
     if io::stdout().is_terminal()
         && let Some(answer) = send(Call::post("/cluster/passes?name=launcher", &())).await
-        && let Some(pass) = answer["pass"].as_str()
+        && let Some(NewPass { pass, .. }) = answer.json()
     {
         return format!("  the dashboard  {at}/cluster/dashboard/#pass={pass}\n");
     }
     let options = server.options();
     // A program that `cargo run` has started is not in `PATH`.
     let program =
-        if about["program"] == "catga" { "catga".to_owned() } else { quoted(&options.program) };
+        if about.program == "catga" { "catga".to_owned() } else { quoted(&options.program) };
     let dir = quoted(&path::absolute(&options.dir).unwrap_or_else(|_| options.dir.clone()));
     format!("  the dashboard  `DATA_DIR={dir} {program} dashboard --at {at}` prints a link\n")
 }

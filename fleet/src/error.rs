@@ -1,3 +1,5 @@
+//! Says why a process of the service does not run.
+
 use std::fmt;
 use std::io;
 use std::os::unix::process::ExitStatusExt;

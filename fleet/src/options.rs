@@ -1,3 +1,5 @@
+//! Describes how a process of the service is started.
+
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -61,7 +63,9 @@ impl ServerOptions {
 
     /// The node in messages, such as `accounts-2/node1`.
     pub(crate) fn label(&self) -> String {
-        self.shard.as_ref().map_or_else(|| self.node.clone(), |it| format!("{it}/{}", self.node))
+        self.shard
+            .as_ref()
+            .map_or_else(|| self.node.clone(), |shard| format!("{shard}/{}", self.node))
     }
 
     /// Creates options for a cluster of three nodes, each with a directory in `dir`.

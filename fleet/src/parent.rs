@@ -1,3 +1,5 @@
+//! Ends a node when its parent process is gone.
+
 use std::io;
 use std::process;
 use std::thread;

@@ -1,3 +1,5 @@
+//! Starts, watches and stops one process of the service.
+
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
@@ -112,7 +114,7 @@ impl Server {
         command.env_remove("BIND").env_remove("CLUSTER_MEMBERS");
         // After a `--` in the arguments, the options below would be parsed as values.
         let arguments = options.arguments.as_deref().unwrap_or_default();
-        let end = arguments.iter().position(|it| it == "--").unwrap_or(arguments.len());
+        let end = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
         match (&options.arguments, &self.members) {
             (Some(_), _) => command.args(&arguments[..end]),
             (None, None) => command.args(["--nodes", "1"]),
@@ -185,7 +187,7 @@ impl Server {
     /// # Cancel safety
     /// Cancel-safe.
     pub async fn status(&self) -> Option<Status> {
-        Status::with_token(self.address(), || self.admin_token()).await
+        catga_cli::read_status_with_token(self.address(), || self.admin_token()).await
     }
 
     /// The admin token of the process. A program with callers shows its status only to operators.

@@ -1,3 +1,5 @@
+//! Starts the processes of a cluster, and finds their leader.
+
 use std::fs::{File, TryLockError};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -179,9 +181,10 @@ impl Servers {
                     checked => drop(checked?),
                 }
             }
-            let Some(pending) = pending.filter(|_| exited.len() * 2 < self.0.len()) else {
+            let Some(pending) = pending else { return Ok(exited) };
+            if exited.len() * 2 >= self.0.len() {
                 return Ok(exited);
-            };
+            }
             if !exited.is_empty() && last_exit.elapsed() > REST_TIMEOUT {
                 return Err(exited.swap_remove(0));
             }

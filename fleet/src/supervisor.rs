@@ -58,8 +58,8 @@ pub async fn supervise(
 ) -> Result<ExitCode, Box<dyn Error>> {
     let welcome = Mutex::new(Some(welcome));
     let welcome = |servers: &Servers, leader, dashboard: &str| {
-        let welcome = welcome.lock().ok().and_then(|mut it| it.take());
-        let text = welcome.map(|it| it(servers, leader)).unwrap_or_default();
+        let welcome = welcome.lock().ok().and_then(|mut slot| slot.take());
+        let text = welcome.map(|welcome| welcome(servers, leader)).unwrap_or_default();
         if dashboard.is_empty() { text } else { format!("{text}\n{dashboard}") }
     };
     supervise_all(vec![servers], dir, access, &welcome).await
@@ -78,10 +78,15 @@ pub(crate) async fn supervise_all(
     }
     let count = clusters.iter().map(|servers| servers.all().len()).sum();
     print(&format!("Starting {count} nodes; their data and logs are in {}.\n\n", dir.display()));
-    let mut all: Vec<_> =
-        clusters.iter_mut().map(|it| Box::pin(keep_running(it, access, welcome))).collect();
+    let mut all: Vec<_> = clusters
+        .iter_mut()
+        .map(|servers| Box::pin(keep_running(servers, access, welcome)))
+        .collect();
     let first_end = poll_fn(move |cx| {
-        all.iter_mut().map(|it| it.as_mut().poll(cx)).find(Poll::is_ready).unwrap_or(Poll::Pending)
+        all.iter_mut()
+            .map(|running| running.as_mut().poll(cx))
+            .find(Poll::is_ready)
+            .unwrap_or(Poll::Pending)
     });
     let failures = tokio::select! {
         failures = first_end => Some(failures),

@@ -8,12 +8,13 @@ use catga::Servers;
 use catga::admin::{Backup, Backups};
 use catga::host::{Disk, Files};
 use catga::tools::{self, Which};
+use catga_operator_api::backups::BackupMade;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use crate::client::Call;
 use crate::operator::Target;
-use crate::output::{add_row, quoted, table, text};
+use crate::output::{add_row, quoted, table};
 use crate::{Done, Output, OutputFormat, Program, progress};
 
 /// How long a backup may take. The first one copies everything.
@@ -25,21 +26,15 @@ const SHOWN_MAX: usize = 20;
 /// Makes a backup with the node of `target`.
 pub(crate) async fn make(target: &Target) -> Done {
     let mut api = target.connect_with(TIMEOUT).await?;
-    let made = api.request(Call::post("/cluster/backup", &()), StatusCode::CREATED).await?.value();
-    let unreadable = || format!("{}: cannot decode the response about the backup", target.at);
-    let number = made["number"].as_u64().ok_or_else(unreadable)?;
-    target.output.write(&made, || {
-        let at = text(&made["at"]);
-let position = text(&made["position"]);
-        let pieces = &made["pieces"];
-let bytes = &made["bytes"];
-        let new_pieces = &made["newPieces"];
-let new_bytes = &made["newBytes"];
-        let shard = made["shard"].as_str().map(|shard| format!("shard {shard}, ")).unwrap_or_default();
+    let call = Call::post("/cluster/backup", &());
+    let made = api.request(call, StatusCode::CREATED).await?.reply::<BackupMade>()?;
+    target.output.write(&made.json, || {
+        let BackupMade { number, at, position, pieces, bytes, new_pieces, new_bytes, .. } = &*made;
+        let shard = made.shard.as_ref().map(|shard| format!("shard {shard}, ")).unwrap_or_default();
         format!(
             "{shard}backup {number} of {at}: everything up to position {position}; {pieces} files, {bytes} bytes, of \
              which {new_pieces} files, {new_bytes} bytes, are new\n{}",
-            lacking_note(&made)
+            lacking_note(&made.lacking)
         )
     })
 }
@@ -129,7 +124,7 @@ pub(crate) async fn restore(
             backup.number,
             backup.at,
             restored.position,
-            lacking_note(&json["backup"]),
+            lacking_note(&backup.lacking),
             notes(restored.erased_people.len(), &restored.other_journal_backups),
             backup_dir_assignment(),
             to.map(|kind| format!("Journal__In={} ", quoted(&store_of(kind)))).unwrap_or_default(),
@@ -180,10 +175,8 @@ fn notes(erased: usize, other: &[u64]) -> String {
     lines.concat()
 }
 
-/// The line about the views that `backup` needs and does not contain, if there are any.
-pub(crate) fn lacking_note(backup: &Value) -> String {
-    let views: Vec<_> =
-        backup["lacking"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+/// The line about the `views` that a backup needs and does not contain, if there are any.
+pub(crate) fn lacking_note(views: &[String]) -> String {
     if views.is_empty() {
         return String::new();
     }
@@ -196,7 +189,8 @@ pub(crate) fn lacking_note(backup: &Value) -> String {
 /// The store that a restore to `kind` has used. With `nats`, a variable may have chosen another one than JetStream.
 fn store_of(kind: &str) -> String {
     let is_nats = kind.trim().eq_ignore_ascii_case("nats");
-    let chosen = crate::config::variables().text("Journal__In").ok().flatten().filter(|_| is_nats);
+    let chosen =
+        if is_nats { crate::config::variables().text("Journal__In").ok().flatten() } else { None };
     chosen.as_deref().unwrap_or(kind).trim().to_owned()
 }
 
@@ -206,19 +200,20 @@ pub(crate) async fn resume(target: &Target) -> Done {
     crate::pauses::list(&["schedule", "subscriber", "send"], target).await
 }
 
-/// A backup as JSON, with the field names of the HTTP API.
+/// A backup as the HTTP API shows it.
 pub(crate) fn as_json(backup: &Backup) -> Value {
-    json!({
-        "number": backup.number,
-        "position": backup.position.to_string(),
-        "at": backup.at.to_string(),
-        "cluster": backup.cluster,
-        "node": backup.node.as_str(),
-        "pieces": backup.pieces,
-        "bytes": backup.bytes,
-        "newPieces": backup.new_pieces,
-        "newBytes": backup.new_bytes,
-        "lacking": backup.lacking,
+    json!(BackupMade {
+        number: backup.number,
+        position: backup.position.to_string(),
+        at: backup.at.to_string(),
+        cluster: backup.cluster.clone(),
+        node: backup.node.to_string(),
+        shard: None,
+        pieces: backup.pieces,
+        bytes: backup.bytes,
+        new_pieces: backup.new_pieces,
+        new_bytes: backup.new_bytes,
+        lacking: backup.lacking.clone(),
     })
 }
 

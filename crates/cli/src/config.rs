@@ -72,7 +72,7 @@ pub(crate) fn loaded() -> Option<Config> {
 
 /// The environment with the settings of the configuration.
 pub(crate) fn variables() -> Environment {
-    CONFIG.lock().as_ref().map_or_else(Environment::of_process, |it| it.variables().clone())
+    CONFIG.lock().as_ref().map_or_else(Environment::of_process, |config| config.variables().clone())
 }
 
 /// The settings of the configuration, or else those in the variables of the process.

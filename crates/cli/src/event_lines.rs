@@ -70,7 +70,7 @@ impl ImportLines {
         let input: Box<dyn Read + Send> = if self.file == Path::new("-") {
             Box::new(io::stdin())
         } else {
-            Box::new(File::open(&self.file).map_err(|it| cannot("read", &self.file, &it))?)
+            Box::new(File::open(&self.file).map_err(|error| cannot("read", &self.file, &error))?)
         };
         let text = |done: ImportProgress| {
             let ImportProgress { imported, skipped, .. } = done;
@@ -127,7 +127,7 @@ impl ExportLines {
             report(&format!("read {events} events"));
         }
         file.as_file().sync_all().map_err(failed)?;
-        file.persist_noclobber(&self.into).map_err(|it| failed(it.error))?;
+        file.persist_noclobber(&self.into).map_err(|failure| failed(failure.error))?;
         self.target.output.write(&json!({ "exported": events, "leftOut": left_out }), || {
             let done = format!("exported {events} events to {}", self.into.display());
             match printable(&left_out.join(", ")).as_str() {

@@ -23,7 +23,9 @@ pub(crate) fn grouped(mut program: clap::Command) -> clap::Command {
     for (heading, names) in GROUPS {
         help += &format!("\n{style}{heading}:{style:#}\n");
         for name in names.split(' ') {
-            if let Some(command) = program.find_subcommand(name).filter(|it| !it.is_hide_set()) {
+            if let Some(command) =
+                program.find_subcommand(name).filter(|command| !command.is_hide_set())
+            {
                 let about = command.get_about().unwrap_or_default().to_string();
                 help += &(wrapped(format!("  {name:<13}"), &about, 80) + "\n");
                 program = program.mut_subcommand(name, |command| command.hide(true));

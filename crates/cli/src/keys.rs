@@ -1,3 +1,5 @@
+//! Creates API keys.
+
 use std::io::{self, Write};
 use std::path::PathBuf;
 

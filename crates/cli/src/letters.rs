@@ -8,6 +8,7 @@ mod progress;
 mod queue;
 mod selection;
 
+use catga_operator_api::dead_letters::{DeadLetter, DeadLetterGroup};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 
@@ -15,6 +16,7 @@ use self::queue::Queue;
 use self::selection::choose;
 use crate::Done;
 use crate::operator::{Target, encoded};
+use crate::output::row;
 
 const PATH: &str = "/cluster/letters";
 
@@ -89,26 +91,15 @@ pub(crate) struct Filter {
 pub(crate) async fn run(command: Option<LettersCommand>, target: &Target) -> Done {
     match command.unwrap_or_else(|| LettersCommand::Causes { filter: Filter::default() }) {
         LettersCommand::Causes { filter } => {
-            let columns = ["kind", "source", "count", "waiting", "first", "last", "cause"];
-            target
-                .list(&format!("{PATH}/causes?{}", filter.query()), "dead letters", &columns)
-                .await
+            let row = |group: &DeadLetterGroup| row!(group; kind, source, count, waiting, first, last, cause);
+            target.list(&format!("{PATH}/causes?{}", filter.query()), "dead letters", row).await
         }
         LettersCommand::List { filter, from, limit } => {
             let from = from.unwrap_or_default();
             let limit = limit.unwrap_or(100);
             let path = format!("{PATH}?{}from={}&limit={limit}", filter.query(), encoded(&from));
-            let columns = [
-                "id",
-                "message",
-                "stream",
-                "attempts",
-                "waiting",
-                "running",
-                "discarding",
-                "error",
-            ];
-            target.list(&path, "dead letters", &columns).await
+            let row = |letter: &DeadLetter| row!(letter; id, message, stream, attempts, waiting, running, discarding, error);
+            target.list(&path, "dead letters", row).await
         }
         LettersCommand::Retry { ids, filter, all, rate } => {
             let query = filter.query();

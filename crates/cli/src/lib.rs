@@ -72,10 +72,11 @@ pub use admin_token::{TOKEN_FILE, operator_token};
 pub use arguments::{parse_arguments, parse_matches};
 #[doc(hidden)]
 pub use binary::run_binary;
+pub use catga_operator_api::status::{Journal, MemberStatus, Status};
 pub use command::Command;
 pub use data_dir::directory_of;
 pub use doctor::print_checks;
 pub(crate) use output::Done;
 pub use output::{Output, OutputFormat};
 pub use program::{Program, run_operator_command};
-pub use status::{Journal, MemberStatus, Status};
+pub use status::{read_status, read_status_with_token};

@@ -54,7 +54,7 @@ fn zone(name: &str) -> Option<TimeZone> {
     if ["UTC", "GMT", "Z"].iter().any(|utc| name.eq_ignore_ascii_case(utc)) {
         return Some(TimeZone::UTC);
     }
-    TimeZone::get(name).ok().filter(|_| name.contains('/'))
+    if name.contains('/') { TimeZone::get(name).ok() } else { None }
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use catga::host::read_text;
 use catga_host::tls_client::NO_TLS;
+use catga_operator_api::health::Health;
 use catga_operator_api::problem::ProblemSummary;
 use hyper::StatusCode;
 use serde::de::DeserializeOwned;
@@ -76,8 +77,8 @@ impl Response {
 
     /// The code and the detail of the problem document with which a node rejects a request.
     pub(crate) fn problem(&self) -> Option<CommandError> {
-        let ProblemSummary { code, detail } = self.answer.json()?;
-        Some(CommandError::new(code.as_deref().unwrap_or(UNEXPECTED), printable(&detail)))
+        let ProblemSummary { code, detail, .. } = self.answer.json()?;
+        Some(CommandError::new(code.as_deref().unwrap_or(UNEXPECTED), printable(&detail?)))
     }
 }
 
@@ -187,7 +188,7 @@ impl NodeApi {
 
     pub(crate) async fn status(&mut self) -> Result<Status, CommandError> {
         let (answer, _) = self.read_status().await?;
-        answer.json().ok_or_else(|| rejection(&answer))
+        Ok(answer.reply()?.body)
     }
 
     /// The response to `/cluster/status`, and whether it required the admin token, as on a server with authentication.
@@ -203,8 +204,8 @@ impl NodeApi {
     /// The name of the node, from a probe: it needs no credential.
     pub(crate) async fn name(&mut self) -> Result<String, CommandError> {
         let answer = self.send(&Call::get("/livez")).await?;
-        match answer.value()["node"].as_str() {
-            Some(node) => Ok(node.to_owned()),
+        match answer.json::<Health>().and_then(|health| health.node) {
+            Some(node) => Ok(node),
             None if answer.status.is_success() => Err(CommandError::new(
                 "starting",
                 format!("{}: the node is starting; try again later", self.at),

@@ -1,3 +1,5 @@
+//! Checks the name of a node in an argument.
+
 /// The maximum length of a node name.
 const BYTES_MAX: usize = 255;
 

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use catga::http::Role;
+use catga_operator_api::passes::{NewPass, Pass, Role};
+use catga_operator_api::who_am_i::WhoAmI;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use hyper::StatusCode;
-use serde_json::Value;
 
 use crate::client::Call;
 use crate::failure::CommandError;
-use crate::node::{base_url, expect};
+use crate::node::{Reply, base_url, expect};
 use crate::operator::{Target, encoded};
-use crate::output::text;
+use crate::output::row;
 use crate::{Done, Program};
 
 const PAGE: &str = "/cluster/dashboard/";
@@ -61,28 +61,28 @@ pub(crate) async fn print_link(program: &Program, link: Link, target: &Target) -
             "this node has no dashboard: it has no operator routes, or `--at` lacks their prefix";
         return Err(CommandError::new("no-route", why).into());
     }
-    if expect(about, StatusCode::OK)?.value()["hasPage"] != true {
+    if !expect(about, StatusCode::OK)?.reply::<WhoAmI>()?.has_page {
         let why = "this node does not serve the dashboard: `http.dashboard` is false, the program lacks the feature \
                    `dashboard` of `catga`, or one of its routes hides /cluster/dashboard/";
         return Err(CommandError::new("no-route", why).into());
     }
     let Link { role, name, lifetime, url } = link;
-    let name = name.or_else(|| ["USER", "USERNAME"].iter().find_map(|it| std::env::var(it).ok()));
+    let name = name
+        .or_else(|| ["USER", "USERNAME"].iter().find_map(|variable| std::env::var(variable).ok()));
     let name = name.unwrap_or_default();
     let seconds = lifetime.as_secs();
     let path = format!("/cluster/passes?role={role}&seconds={seconds}&name={}", encoded(&name));
     let created = node.request(Call::post(path, &()), StatusCode::CREATED).await?;
-    let mut pass: Value =
-        created.json().filter(Value::is_object).ok_or("cannot decode the new pass")?;
+    let Reply { body: NewPass { pass, details }, mut json } = created.reply()?;
     let base = url.map_or_else(|| base_url(&node.at), Ok)?;
-    pass["link"] = format!("{base}{PAGE}#pass={}", text(&pass["pass"])).into();
-    target.output.write(&pass, || describe(program, &pass))
+    let link = format!("{base}{PAGE}#pass={pass}");
+    json["link"] = link.as_str().into();
+    target.output.write(&json, || describe(program, &link, &details))
 }
 
-fn describe(program: &Program, pass: &Value) -> String {
-    let [link, name, role, end, id] =
-        ["link", "name", "role", "expiresAt", "id"].map(|field| text(&pass[field]));
-    let local = if pass["isLocal"] == true {
+fn describe(program: &Program, link: &str, pass: &Pass) -> String {
+    let Pass { id, name, role, expires_at: end, .. } = pass;
+    let local = if pass.is_local {
         "\nThe cluster cannot record the pass now, so it works only at this node, and ends with its process."
     } else {
         ""
@@ -97,8 +97,8 @@ fn describe(program: &Program, pass: &Value) -> String {
 pub(crate) async fn run(command: PassesCommand, target: &Target) -> Done {
     match command {
         PassesCommand::List => {
-            let columns = ["id", "name", "role", "expiresAt", "isLocal"];
-            target.list("/cluster/passes", "passes", &columns).await
+            let row = |pass: &Pass| row!(pass; id, name, role, expires_at, is_local);
+            target.list("/cluster/passes", "passes", row).await
         }
         PassesCommand::Revoke { id } => {
             let call = Call::delete(format!("/cluster/passes/{}", encoded(id.trim())));

@@ -1,12 +1,14 @@
-//! Pauses, resumes and runs schedules, subscribers and sends.
+//! Pauses, resumes and runs schedules, subscribers and jobs.
 
+use catga_operator_api::List;
+use catga_operator_api::pauses::PausedWork;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::Done;
 use crate::client::Call;
 use crate::operator::{Target, encoded};
-use crate::output::{OutputFormat, items, quoted, text, write_lines};
+use crate::output::{OutputFormat, quoted, write_lines};
 
 /// The work that a command changes.
 #[derive(Debug, Args)]
@@ -27,7 +29,7 @@ pub(crate) struct NewPause {
 }
 
 pub(crate) async fn pause(kind: &str, NewPause { work, reason }: NewPause, at: &Target) -> Done {
-    let query = reason.map(|it| format!("?reason={}", encoded(&it))).unwrap_or_default();
+    let query = reason.map(|text| format!("?reason={}", encoded(&text))).unwrap_or_default();
     let call = Call::post(format!("/cluster/pauses/{kind}/{}{query}", encoded(&work.name)), &());
     let missed = "; the program declares which missed occurrences run, by default only the latest";
     let note = if kind == "schedule" { missed } else { "" };
@@ -47,10 +49,10 @@ pub(crate) async fn run_now(kind: &str, Work { name }: Work, at: &Target) -> Don
 /// Prints a line for each pause of these `kinds`.
 pub(crate) async fn list(kinds: &[&str], at: &Target) -> Done {
     if at.output.format == OutputFormat::Text {
-        let all = at.connect().await?.get("/cluster/pauses").await?;
-        for it in items(&all["items"]).iter().filter(|it| kinds.contains(&text(&it["kind"]))) {
-            let [kind, name, by, since] =
-                ["kind", "name", "by", "since"].map(|field| text(&it[field]));
+        let all = at.connect().await?.get::<List<PausedWork>>("/cluster/pauses").await?;
+        let chosen = all.items.iter().filter(|work| kinds.contains(&work.kind.as_str()));
+        for PausedWork { kind, name, by, since, .. } in chosen {
+            let by = by.as_deref().unwrap_or_default();
             let resume = format!("{kind}s resume {}", quoted(name));
             write_lines(&format!(
                 "{kind} {name} is paused by {by} since {since}, until `{resume}`"

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use catga_operator_api::people::Rotated;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
@@ -9,7 +10,6 @@ use serde_json::json;
 
 use crate::Done;
 use crate::client::Call;
-use crate::node::rejection;
 use crate::operator::{Target, encoded};
 
 /// How long a node may take to answer. A rotation of a million keys takes about a minute.
@@ -50,9 +50,8 @@ pub(crate) async fn run(command: PeopleCommand, target: &Target) -> Done {
         }
         PeopleCommand::Rotate => {
             let call = Call::post("/cluster/people/rotate", &());
-            let answer = api.request(call, StatusCode::OK).await?;
-            let rotated = answer.value()["rotated"].as_u64().ok_or_else(|| rejection(&answer))?;
-            output.write(&json!({ "rotated": rotated }), || format!("{rotated} keys are rotated"))
+            let reply = api.request(call, StatusCode::OK).await?.reply::<Rotated>()?;
+            output.write(&reply.json, || format!("{} keys are rotated", reply.rotated))
         }
     }
 }

@@ -1,3 +1,5 @@
+//! Describes a program to the commands, and runs them as a part of it.
+
 use std::env;
 use std::error::Error;
 use std::io::{self, Write};

@@ -37,9 +37,9 @@ pub(crate) async fn run(command: SchedulesCommand, target: &Target) -> Done {
             target.list("/cluster/schedules", what, row).await?;
             pauses::list(&["schedule"], target).await
         }
-        SchedulesCommand::Pause(it) => pauses::pause("schedule", it, target).await,
-        SchedulesCommand::Resume(it) => pauses::resume("schedule", it, target).await,
-        SchedulesCommand::Run(it) => pauses::run_now("schedule", it, target).await,
+        SchedulesCommand::Pause(pause) => pauses::pause("schedule", pause, target).await,
+        SchedulesCommand::Resume(work) => pauses::resume("schedule", work, target).await,
+        SchedulesCommand::Run(work) => pauses::run_now("schedule", work, target).await,
         SchedulesCommand::Remove { name } => {
             let call = Call::delete(format!("/cluster/schedules/{}", encoded(&name)));
             target.change(call, &format!("schedule {name} is removed")).await

@@ -1,16 +1,17 @@
-//! Shows, retries and discards the sends that have not run.
+//! Shows, retries and discards the jobs that have not run. The commands call them `sends`.
 
 mod listing;
 
 use std::error::Error;
 
+use catga_operator_api::jobs::Job;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use crate::Done;
 use crate::client::Call;
 use crate::operator::{Paging, Target, encoded};
+use crate::output::lines_of;
 use crate::pauses::{self, NewPause, Work};
 
 /// The commands for sends.
@@ -20,7 +21,7 @@ pub(crate) enum SendsCommand {
     List {
         /// Which sends.
         #[command(flatten)]
-        filter: listing::SendSearch,
+        filter: listing::JobSearch,
         /// The page.
         #[command(flatten)]
         paging: Paging,
@@ -28,20 +29,20 @@ pub(crate) enum SendsCommand {
     /// Count the sends that are due and have not ended, by command, with the wait of the oldest.
     Backlog,
     /// Show a send with its payload.
-    Show(NamedSend),
+    Show(NamedJob),
     /// Pause all sends of a command, also future ones.
-    #[command(mut_arg("name", |it| it.value_name("COMMAND").help("The name of the command")))]
+    #[command(mut_arg("name", |name| name.value_name("COMMAND").help("The name of the command")))]
     Pause(NewPause),
     /// Resume the sends of a command.
-    #[command(mut_arg("name", |it| it.value_name("COMMAND").help("The name of the command")))]
+    #[command(mut_arg("name", |name| name.value_name("COMMAND").help("The name of the command")))]
     Resume(Work),
     /// Run one waiting send now instead of later.
-    Run(NamedSend),
+    Run(NamedJob),
     /// Retry a failed send immediately.
     Retry {
         /// The send.
         #[command(flatten)]
-        send: NamedSend,
+        send: NamedJob,
         /// Only if it still has this version, as `show` prints it.
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
@@ -50,7 +51,7 @@ pub(crate) enum SendsCommand {
     Discard {
         /// The send.
         #[command(flatten)]
-        send: NamedSend,
+        send: NamedJob,
         /// Only if it still has this version, as `show` prints it.
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
@@ -60,9 +61,9 @@ pub(crate) enum SendsCommand {
     },
 }
 
-/// The send that a command names.
+/// The job that a command names.
 #[derive(Debug, Args)]
-pub(crate) struct NamedSend {
+pub(crate) struct NamedJob {
     /// Its name, as `list` shows it.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -71,7 +72,7 @@ pub(crate) struct NamedSend {
     tenant: Option<String>,
 }
 
-impl NamedSend {
+impl NamedJob {
     /// Fills the `{name}` of `route`, and adds the tenant to the `parameters` of its query.
     fn path(&self, route: &str, mut parameters: Vec<String>) -> String {
         parameters.extend(self.tenant.as_ref().map(|tenant| format!("tenant={}", encoded(tenant))));
@@ -79,16 +80,17 @@ impl NamedSend {
         if parameters.is_empty() { path } else { format!("{path}?{}", parameters.join("&")) }
     }
 
-    /// The send as the node shows it, or null. The request that follows reports why it is not shown.
-    async fn find(&self, target: &Target) -> Result<Value, Box<dyn Error>> {
+    /// The job, if the node shows it. The request that follows reports why it is not shown.
+    async fn find(&self, target: &Target) -> Result<Option<Job>, Box<dyn Error>> {
         let mut api = target.connect().await?;
         let path = self.path("/cluster/sends/{name}", Vec::new());
-        Ok(api.get(&path).await.unwrap_or_default())
+        Ok(api.get(&path).await.ok().map(|reply| reply.body))
     }
 }
 
 pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
-    let query = |version: Option<u64>| Vec::from_iter(version.map(|it| format!("version={it}")));
+    let query =
+        |version: Option<u64>| Vec::from_iter(version.map(|version| format!("version={version}")));
     match command {
         SendsCommand::List { filter, paging } => {
             listing::list(&filter, &paging, target).await?;
@@ -96,23 +98,24 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
         }
         SendsCommand::Backlog => listing::backlog(target).await,
         SendsCommand::Show(mut send) => {
-            // The id of a dead letter, unless a send has that very name.
+            // The id of a dead letter, unless a job has that very name.
             if let Some(name) = send.name.strip_prefix("send:").map(str::to_owned)
                 && !name.is_empty()
-                && send.find(target).await?.is_null()
+                && send.find(target).await?.is_none()
             {
                 send.name = name;
             }
-            target.show(&send.path("/cluster/sends/{name}", Vec::new()), &listing::details).await
+            let path = send.path("/cluster/sends/{name}", Vec::new());
+            target.show(&path, |job: &Job| lines_of(&listing::fields(job))).await
         }
-        SendsCommand::Pause(it) => pauses::pause("send", it, target).await,
-        SendsCommand::Resume(it) => pauses::resume("send", it, target).await,
+        SendsCommand::Pause(pause) => pauses::pause("send", pause, target).await,
+        SendsCommand::Resume(work) => pauses::resume("send", work, target).await,
         SendsCommand::Run(send) => {
             let call = Call::post(send.path("/cluster/run/send/{name}", Vec::new()), &());
             let found = send.find(target).await?;
             let mut done = format!("send {} is due now", send.name);
-            if let Some(occurrence) = found["schedule"]["occurrence"].as_str() {
-                done += &format!(", for its occurrence of {occurrence}");
+            if let Some(schedule) = found.and_then(|job| job.schedule) {
+                done += &format!(", for its occurrence of {}", schedule.occurrence);
             }
             target.change(call, &done).await
         }
@@ -126,7 +129,7 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
             let mut parameters = query(if_version);
             let mut done = format!("send {} is discarded", send.name);
             let found = send.find(target).await?;
-            if found["schedule"].is_object() {
+            if found.is_some_and(|job| job.schedule.is_some()) {
                 done += ", and its schedule has ended";
             }
             if force {

@@ -40,7 +40,13 @@ pub(crate) async fn back_up(program: &Program, dir: &Path, into: &Path, output: 
     output.write(&json, || {
         let warning = warning(&made).map(|warning| format!("WARNING: {warning}\n"));
         let steps = next_steps(program, &made, into);
-        [findings(&made, dir), warning.unwrap_or_default(), lacking_note(&json), steps].concat()
+        [
+            findings(&made, dir),
+            warning.unwrap_or_default(),
+            lacking_note(&made.backup.lacking),
+            steps,
+        ]
+        .concat()
     })
 }
 

@@ -1,13 +1,14 @@
 //! Lists subscribers, gets paused ones going, and removes or hands over those of former releases.
 
+use catga_operator_api::monitoring::{ClusterNodes, NodeFinding};
+use catga_operator_api::subscribers::{Subscriber, Subscribers};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use crate::Done;
 use crate::client::Call;
-use crate::operator::{Target, encoded};
-use crate::output::{items, table_of};
+use crate::operator::{Target, encoded, page_text};
+use crate::output::{Row, row};
 use crate::pauses::{self, NewPause, Work};
 
 /// The commands for subscribers, outboxes and inboxes.
@@ -73,32 +74,42 @@ fn path(name: &str) -> String {
     format!("/cluster/subscribers/{}", encoded(name))
 }
 
-/// Completes the subscribers that the node does not run with the findings of the other `nodes`.
-fn table(list: &Value, nodes: &Value) -> String {
-    let mut rows = items(&list["items"]).to_vec();
-    for row in rows.iter_mut().filter(|it| it["state"] == "idle") {
-        let finding = items(&nodes["findings"]).iter().find(|it| {
-            let of = &it["parameters"];
-            let is_reader = matches!(of["kind"].as_str(), Some("subscriber" | "inbox" | "outbox"));
-            of["subscriber"] == row["name"] || (is_reader && of["name"] == row["name"])
-        });
-        row["state"] = finding.map_or("not-on-this-node".into(), |it| it["code"].clone());
-        row["error"] = finding.map(|it| it["message"].clone()).into();
-    }
-    let columns = "name each state behind deadLetters waiting deferred pausedAt error backlogAgeS";
-    let columns = Vec::from_iter(columns.split(' '));
-    if rows.is_empty() { "no subscribers".to_owned() } else { table_of(&rows, &columns) }
+/// The fields that `list` prints. If the node does not run the subscriber, the `findings` of the other nodes say how
+/// it is.
+fn fields(subscriber: &Subscriber, findings: &[NodeFinding]) -> Row {
+    let finding = findings.iter().find(|finding| {
+        let parameter = |name: &str| finding.parameters.get(name).map(String::as_str);
+        let is_reader = matches!(parameter("kind"), Some("subscriber" | "inbox" | "outbox"));
+        let name = Some(subscriber.name.as_str());
+        parameter("subscriber") == name || (is_reader && parameter("name") == name)
+    });
+    let (state, error) = match (subscriber.state.as_str(), finding) {
+        ("idle", Some(finding)) => (finding.code.as_str(), Some(&finding.message)),
+        ("idle", None) => ("not-on-this-node", None),
+        (state, _) => (state, subscriber.error.as_ref()),
+    };
+    row!(subscriber;
+        name, each, state: state, behind, dead_letters, waiting, deferred, paused_at, error: error, backlog_age_s,
+    )
 }
 
 pub(crate) async fn run(command: SubscribersCommand, target: &Target) -> Done {
     let (call, done) = match command {
         SubscribersCommand::List => {
             let nodes = Call::get("/cluster/nodes");
-            let nodes = target.connect().await?.send_as_operator(nodes).await?.value();
-            return target.show("/cluster/subscribers", &|list| table(list, &nodes)).await;
+            let nodes = target.connect().await?.send_as_operator(nodes).await?;
+            let findings =
+                nodes.json::<ClusterNodes>().map(|nodes| nodes.findings).unwrap_or_default();
+            let text = |all: &Subscribers| {
+                let rows = all.items.iter().map(|subscriber| fields(subscriber, &findings));
+                page_text(&Vec::from_iter(rows), None, "subscribers")
+            };
+            return target.show("/cluster/subscribers", text).await;
         }
-        SubscribersCommand::Pause(it) => return pauses::pause("subscriber", it, target).await,
-        SubscribersCommand::Run(it) => return pauses::run_now("subscriber", it, target).await,
+        SubscribersCommand::Pause(pause) => {
+            return pauses::pause("subscriber", pause, target).await;
+        }
+        SubscribersCommand::Run(work) => return pauses::run_now("subscriber", work, target).await,
         SubscribersCommand::Resume(paused) => {
             (paused.call("resume"), format!("subscriber {} is resumed", paused.subscriber.name))
         }

@@ -88,7 +88,8 @@ fn width_of(text: &str) -> usize {
 /// None if the output is not a terminal, or its width is unknown.
 fn terminal_width() -> Option<usize> {
     let terminal = Some(io::stdout()).filter(IsTerminal::is_terminal)?;
-    let number = |text: &str| text.split_whitespace().last()?.parse().ok().filter(|it| *it > 0);
+    let number =
+        |text: &str| text.split_whitespace().last()?.parse().ok().filter(|width| *width > 0);
     number(&std::env::var("COLUMNS").unwrap_or_default()).or_else(|| {
         let size = Command::new("stty").arg("size").stdin(terminal).output().ok()?;
         number(&String::from_utf8_lossy(&size.stdout))

@@ -60,7 +60,6 @@ pub use auth::callers::{
     ApiKeys, ApiKeysError, Authentication, AuthenticationError, Authenticator, Principal,
 };
 pub use auth::layer_recheck::Recheck;
-pub use auth::passes::Role;
 pub use auth::rates::Rate;
 pub use auth::secret_token::SecretToken;
 pub use auth::session_cookie::SessionCookie;
@@ -70,6 +69,7 @@ pub use base::drain::draining::Draining;
 #[doc(hidden)]
 pub use base::program::offer_commands_as;
 pub use calls::HttpCalls;
+pub use catga_operator_api::passes::Role;
 #[cfg(feature = "https")]
 pub use connections::https::Https;
 pub use error::{RoutesError, ServeError};

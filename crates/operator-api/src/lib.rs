@@ -5,11 +5,22 @@
 //! rejects a field that it does not know.
 //! For the same reason a state is a `String`, and a new field is an `Option` or has `#[serde(default)]`.
 
+pub mod backups;
+pub mod dead_letters;
+pub mod health;
+pub mod jobs;
+pub mod leases;
 mod list;
 pub mod monitoring;
+pub mod passes;
+pub mod pauses;
+pub mod people;
 pub mod performance;
 pub mod problem;
 pub mod sagas;
 pub mod schedules;
+pub mod status;
+pub mod subscribers;
+pub mod who_am_i;
 
 pub use list::{List, Page};

@@ -25,6 +25,6 @@ pub(super) fn find(
     }
     let (servers, default_name) = Servers::of_config(config)?;
     // The default has the name of the host, which changes with each new container.
-    let owner = owner.filter(|_| !config.framework().node.name.is_set());
-    Ok((servers.app(application.cluster_id), owner.map_or(default_name, |it| it.to_string())))
+    let owner = if config.framework().node.name.is_set() { None } else { owner };
+    Ok((servers.app(application.cluster_id), owner.map_or(default_name, |name| name.to_string())))
 }

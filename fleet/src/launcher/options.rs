@@ -216,8 +216,7 @@ impl Options {
         }
         // PORT is the listening port. With CLUSTER_ADDRESS it may differ from the member's port, so only the name is
         // matched.
-        let has_own_address = given.cluster.address.is_set();
-        let port = port.filter(|_| !has_own_address);
+        let port = if given.cluster.address.is_set() { None } else { port };
         let (name, storage) = match (is_standalone, port) {
             (true, _) if self.layout.memory => (default_node, Storage::Memory),
             (true, _) => {
@@ -315,7 +314,7 @@ impl Options {
         let loader = application.loader.clone().without_sections().text("");
         let config = settings::load(application, &loader, application.variables(false)).config;
         let variables =
-            config.map_or_else(|_| Environment::of_process(), |it| it.variables().clone());
+            config.map_or_else(|_| Environment::of_process(), |config| config.variables().clone());
         self.check_variables(&variables)?;
         let given = catga::config::SETTINGS.read(&variables);
         if given.journal.r#in.is_set() {
@@ -324,7 +323,9 @@ impl Options {
             return Err(given.journal.r#in.error(why).into());
         }
         let dir = given.node.data_dir.get()?;
-        if let Some(dir) = dir.as_ref().filter(|_| self.layout.count() > 1) {
+        if let Some(dir) = &dir
+            && self.layout.count() > 1
+        {
             check_parent_dir(dir)?;
         }
         Ok((self.layout.count().into(), dir))

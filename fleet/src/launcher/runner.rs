@@ -70,7 +70,7 @@ pub(super) async fn run_clusters(
     let data = DataDir::new(&dir);
     let checks = doctor(&data).await;
     let local = LocalCluster {
-        ports: clusters.iter().flat_map(Servers::addresses).map(|it| it.port()).collect(),
+        ports: clusters.iter().flat_map(Servers::addresses).map(|address| address.port()).collect(),
         has_https: settings.has_https(),
         has_callers: settings.serves_callers(),
     };
@@ -96,7 +96,8 @@ pub(super) async fn run_clusters(
 /// The problems among the `checks` of the machine, and the warnings about settings in the `log` of a node.
 pub(super) fn warnings(checks: &[MachineCheck], log: &str) -> String {
     // The check of the log is about this process, not about the nodes.
-    let machine = checks.iter().filter(|it| it.severity > Severity::Good && it.about != "log");
+    let machine =
+        checks.iter().filter(|check| check.severity > Severity::Good && check.about != "log");
     let is_of_settings = |line: &&str| {
         line.contains("WARN") && (line.contains("catga::logging") || line.contains("catga::config"))
     };

@@ -75,8 +75,10 @@ impl Settings {
     }
 
     pub(super) fn routes(&self, application: &Application) -> Routes {
-        let of_callers = application.routes_of_callers.as_ref().filter(|_| self.has_callers());
-        of_callers.unwrap_or(&application.routes)()
+        match &application.routes_of_callers {
+            Some(routes) if self.has_callers() => routes(),
+            _ => (application.routes)(),
+        }
     }
 
     /// Checks BACKUP_DIR, if it is set.
@@ -101,7 +103,9 @@ pub(super) fn check_refused(
     for setting in config.settings() {
         let refused =
             application.refused.iter().chain(&of_id).find(|(path, _)| *path == setting.path);
-        if let (Some((path, why)), Some(origin)) = (refused, &setting.origin) {
+        if let Some((path, why)) = refused
+            && let Some(origin) = &setting.origin
+        {
             let advice = "remove the setting";
             return Err(format!("{origin}: the service has no `{path}`: {why}; {advice}").into());
         }

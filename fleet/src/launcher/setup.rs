@@ -72,6 +72,6 @@ pub(super) async fn for_rehearsal(
     let (builder, _) = run(application, &config, (application.routes)()).await?;
     let builder = Mutex::new(Some(builder));
     Ok(program.rehearsing(move || {
-        builder.lock().ok().and_then(|mut it| it.take()).expect("a command rehearses once")
+        builder.lock().ok().and_then(|mut slot| slot.take()).expect("a command rehearses once")
     }))
 }

@@ -148,7 +148,9 @@ impl Cluster {
     pub(crate) async fn leader(&self) -> Option<(usize, u64)> {
         let mut leader = None::<(usize, u64)>;
         for (number, address) in self.addresses.iter().enumerate() {
-            if let Some(status) = Status::of(*address).await.filter(|status| status.is_leader) {
+            if let Some(status) =
+                catga_cli::read_status(*address).await.filter(|status| status.is_leader)
+            {
                 let term = status.term;
                 leader = leader.filter(|(_, known)| *known > term).or(Some((number, term)));
             }
@@ -157,7 +159,7 @@ impl Cluster {
     }
 
     pub(crate) async fn status(&self, number: usize) -> Option<Status> {
-        Status::of(self.addresses[number]).await
+        catga_cli::read_status(self.addresses[number]).await
     }
 
     pub(crate) fn report_failure(&self, what: String) {

@@ -41,5 +41,7 @@ pub(crate) fn status(node: &str, leads: bool, term: u64, voters: &[&str]) -> Val
     json!({
         "nodeId": node, "isLeader": leads, "term": term, "engineVersion": 1,
         "members": members, "journal": { "position": "0", "hash": "0" },
+        "status": if leads { "leader" } else { "follower" },
+        "durability": { "log": "raft", "survives": "failover" },
     })
 }

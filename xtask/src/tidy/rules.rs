@@ -124,6 +124,11 @@ pub(super) const RULES: &[Rule] = &[
         why: "it sends requests for any other crate",
     },
     Rule {
+        of: &["catga-operator-api"],
+        never: &[&["catga*", "!catga-vocabulary"], INPUT_OUTPUT, CLIENTS],
+        why: "it has only data, which the server writes and the command line reads",
+    },
+    Rule {
         of: &["catga-monitor"],
         never: &[&["catga", "catga-raft", "catga-http"], ADAPTERS, CLIENTS],
         why: "it observes any node; the server shows what it has found",

@@ -1,10 +1,12 @@
+//! Repeats a request at the nodes of a cluster until its outcome is known.
+
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use catga_host::Backoff;
+use catga_operator_api::problem::ProblemSummary;
 use hyper::Method;
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::{Answer, Call, Client, RequestError};
@@ -94,12 +96,12 @@ fn is_repeatable(call: &Call) -> bool {
 }
 
 fn is_retried(call: &Call, answer: &Answer) -> bool {
-    let body = || answer.json::<Value>().unwrap_or_default();
+    let body = || answer.json::<ProblemSummary>().unwrap_or_default();
     match answer.status.as_u16() {
-        202 => is_repeatable(call) && body()["code"] == "saga-running",
+        202 => is_repeatable(call) && body().code.as_deref() == Some("saga-running"),
         504 if call.method == Method::GET => true,
         // A response without `retryable` is from a proxy, which may have passed the request on.
-        429 | 502..=504 | 507 => body()["retryable"].as_bool().unwrap_or(is_repeatable(call)),
+        429 | 502..=504 | 507 => body().retryable.unwrap_or(is_repeatable(call)),
         _ => false,
     }
 }

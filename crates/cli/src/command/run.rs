@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::process::ExitCode;
 
 use catga::tools::Which;
+use catga_operator_api::leases::Lease;
 
 use super::{Command, Operation};
 use crate::config::{self, ConfigCommand};
@@ -11,7 +12,7 @@ use crate::data_dir::data_dir;
 use crate::events::{self, EventsCommand};
 use crate::members::{self, MembersCommand};
 use crate::operator::Target;
-use crate::output::write_lines;
+use crate::output::{row, write_lines};
 use crate::passes::{self, PassesCommand};
 use crate::{
     Done, Output, Program, applications, backups, call, certificates, enroll, history, inspect,
@@ -138,7 +139,9 @@ impl Operation {
             Self::Schedules { target, command } => schedules::run(command, &target).await,
             Self::Leases { target, paging } => {
                 let path = format!("/cluster/leases?{}", paging.query());
-                target.list(&path, "leases", &["name", "node", "token", "since"]).await
+                target
+                    .list(&path, "leases", |lease: &Lease| row!(lease; name, node, token, since))
+                    .await
             }
             Self::Performance { target, command } => performance::run(command, &target).await,
             Self::Imports { target, command } => {

@@ -43,7 +43,7 @@ pub(super) struct Chosen {
 #[derive(Default)]
 struct Tally {
     done: usize,
-    /// The retried sends that are gone: done or rejected.
+    /// The retried jobs that are gone: done or rejected.
     ended: usize,
     /// A line for each letter that has changed by something else than this command.
     changed: Vec<String>,
@@ -68,14 +68,22 @@ impl Tally {
 }
 
 impl Chosen {
+    pub(super) fn new(id: String, version: u64, attempts: u32, is_held: bool) -> Self {
+        let watched = match id.strip_prefix("send:") {
+            Some(name) => Watched::Job { name: name.to_owned(), version, is_held },
+            None => Watched::Event { attempts },
+        };
+        Self { id, version, is_pinned: false, watched }
+    }
+
     /// The path and the query of a request for this dead letter. `end` follows the path, and `condition` holds for an
     /// event.
     fn target(&self, end: &str, condition: &str) -> String {
         // An id may contain slashes, which a proxy decodes or refuses in a path.
         let path = format!("{PATH}/-{end}?id={}", encoded(&self.id));
         match self.watched {
-            // A send always has its version, since another dead send may have taken its name since the listing.
-            Watched::Send { .. } => path + &self.version_condition(),
+            // A job always has its version, since another dead job may have taken its name since the listing.
+            Watched::Job { .. } => path + &self.version_condition(),
             Watched::Event { .. } => path + condition,
         }
     }
@@ -125,7 +133,7 @@ impl Queue {
                 continue;
             }
             tally.done += 1;
-            // A send is gone at once. An event is gone once its subscriber or table has read the request.
+            // A job is gone at once. An event is gone once its subscriber or table has read the request.
             if let Watched::Event { .. } = letter.watched {
                 events.push(letter);
             }

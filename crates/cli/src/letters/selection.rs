@@ -2,32 +2,16 @@
 
 use std::error::Error;
 
+use catga_operator_api::Page;
+use catga_operator_api::dead_letters::DeadLetter;
 use hyper::StatusCode;
-use serde::Deserialize;
 
-use super::progress::Watched;
 use super::queue::Chosen;
 use super::{Filter, PATH};
 use crate::client::Call;
 use crate::failure::CommandError;
-use crate::node::{NodeApi, expect, rejection};
+use crate::node::{NodeApi, expect};
 use crate::operator::encoded;
-
-/// A page of dead letters, as a node lists it.
-#[derive(Deserialize)]
-struct Page {
-    items: Vec<Letter>,
-    next: Option<String>,
-}
-
-/// What a retry or a discard needs of a dead letter.
-#[derive(Deserialize)]
-struct Letter {
-    id: String,
-    attempts: u32,
-    version: u64,
-    held: bool,
-}
 
 impl Filter {
     /// The parameters of the query, each with a `&` after it.
@@ -59,7 +43,7 @@ pub(super) async fn choose(
     let mut next = ids.is_empty().then(String::new);
     while let Some(from) = next {
         let path = format!("{PATH}?{query}from={}&limit=1000", encoded(&from));
-        let page: Page = serde_json::from_value(api.get(&path).await?)?;
+        let page = api.get::<Page<DeadLetter>>(&path).await?.body;
         chosen.extend(page.items.into_iter().map(Chosen::from));
         next = page.next;
     }
@@ -74,14 +58,12 @@ async fn find(api: &mut NodeApi, operand: &str) -> Result<Chosen, CommandError> 
     let (id, version) = split_version(operand);
     let answer = api.send_as_operator(Call::get(format!("{PATH}/-?id={}", encoded(id)))).await?;
     let is_missing = matches!(answer.status, StatusCode::NOT_FOUND | StatusCode::GONE);
-    let letter = if is_missing && version.is_some() {
+    let listed = if is_missing && version.is_some() {
         // A repeated command goes on with its other dead letters. The node refuses this one, and the result says so.
-        Letter { id: id.to_owned(), attempts: 0, version: 0, held: false }
+        Chosen::new(id.to_owned(), 0, 0, false)
     } else {
-        let answer = expect(answer, StatusCode::OK)?;
-        answer.json().ok_or_else(|| rejection(&answer))?
+        Chosen::from(expect(answer, StatusCode::OK)?.reply::<DeadLetter>()?.body)
     };
-    let listed = Chosen::from(letter);
     Ok(Chosen {
         version: version.unwrap_or(listed.version),
         is_pinned: version.is_some(),
@@ -89,7 +71,7 @@ async fn find(api: &mut NodeApi, operand: &str) -> Result<Chosen, CommandError> 
     })
 }
 
-/// Splits `ID@VERSION`. The name of a send may contain `@` too, so only a number after the last one is a version.
+/// Splits `ID@VERSION`. The name of a job may contain `@` too, so only a number after the last one is a version.
 /// A name that ends like a version, such as `a@7`, is written with a bare `@` after it.
 fn split_version(operand: &str) -> (&str, Option<u64>) {
     match operand.rsplit_once('@') {
@@ -101,15 +83,11 @@ fn split_version(operand: &str) -> (&str, Option<u64>) {
     }
 }
 
-impl From<Letter> for Chosen {
-    fn from(letter: Letter) -> Self {
-        let Letter { id, attempts, version, held } = letter;
-        let watched = if let Some(name) = id.strip_prefix("send:") {
-            Watched::Send { name: name.to_owned(), version, is_held: held }
-        } else {
-            Watched::Event { attempts }
-        };
-        Self { id, version, is_pinned: false, watched }
+impl From<DeadLetter> for Chosen {
+    fn from(letter: DeadLetter) -> Self {
+        // Only the reply to a viewer lacks the id or the version.
+        let version = letter.version.unwrap_or_default();
+        Self::new(letter.id.unwrap_or_default(), version, letter.attempts, letter.held)
     }
 }
 

@@ -1,21 +1,24 @@
-//! Prints sends and their backlogs.
+//! Prints jobs and their backlogs.
 
 use catga::Timestamp;
+use catga_operator_api::Page;
+use catga_operator_api::jobs::Job;
+use catga_operator_api::monitoring::{ClusterNodes, Jobs};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::Done;
 use crate::moment::moment;
 use crate::operator::{Paging, Target, encoded, page_text};
-use crate::output::{items, lines_of, table_of};
+use crate::output::{Row, hide_if_empty, row, table_of};
 
-/// The columns that a list has only if a send has such a value.
-const RARE_COLUMNS: [&str; 3] = ["progress", "rule", "occurrence"];
+/// The [`fields`] that a list leaves out.
+const DETAILS: [&str; 3] = ["payload", "missed", "version"];
 
-/// The options that select sends.
+/// The options that select jobs.
 #[derive(Debug, Args)]
-pub(crate) struct SendSearch {
+pub(crate) struct JobSearch {
     /// Only the sends of this command.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     command: Option<String>,
@@ -30,7 +33,7 @@ pub(crate) struct SendSearch {
     until: Option<Timestamp>,
 }
 
-impl SendSearch {
+impl JobSearch {
     /// The parameters of the query, each with a `&` after it.
     fn query(&self) -> String {
         let parameters = [
@@ -49,70 +52,46 @@ impl SendSearch {
     }
 }
 
-pub(super) async fn list(filter: &SendSearch, paging: &Paging, target: &Target) -> Done {
-    let text = |page: &Value| {
-        let rows = Vec::from_iter(items(&page["items"]).iter().map(flattened));
-        let has_value = |column: &&str| rows.iter().any(|row| !row[*column].is_null());
-        let mut columns = vec!["name", "command", "due"];
-        columns.extend(RARE_COLUMNS.into_iter().filter(has_value));
-        columns.extend(["attempts", "lastError"]);
-        page_text(&rows, page["next"].as_str(), "sends", &columns)
+pub(super) async fn list(filter: &JobSearch, paging: &Paging, target: &Target) -> Done {
+    let text = |page: &Page<Job>| {
+        let mut rows = Vec::from_iter(page.items.iter().map(fields));
+        for row in &mut rows {
+            row.retain(|(field, _)| !DETAILS.contains(field));
+        }
+        hide_if_empty(&mut rows, &["progress", "rule", "occurrence"]);
+        page_text(&rows, page.next.as_deref(), "sends")
     };
-    target.show(&format!("/cluster/sends?{}{}", filter.query(), paging.query()), &text).await
+    target.show(&format!("/cluster/sends?{}{}", filter.query(), paging.query()), text).await
 }
 
-/// The lines of `sends show`.
-pub(super) fn details(send: &Value) -> String {
-    let fields = [
-        &["name", "command", "payload", "due"][..],
-        &RARE_COLUMNS,
-        &["missed", "attempts", "lastError", "version"],
-    ];
-    lines_of(&flattened(send), &fields.concat())
-}
-
-/// `send` with its progress as text, and with the fields of its schedule as its own.
-fn flattened(send: &Value) -> Value {
-    let mut row = send.clone();
-    let progress = &send["progress"];
-    if progress.is_object() {
-        row["progress"] = format!("{} of {}", progress["done"], progress["total"]).into();
-    }
-    for (name, value) in send["schedule"].as_object().into_iter().flatten() {
-        row[name] = value.clone();
-    }
-    row
+/// The fields that `sends show` prints.
+pub(super) fn fields(job: &Job) -> Row {
+    let schedule = job.schedule.as_ref();
+    row!(job;
+        name, command, payload, due,
+        progress: job.progress.as_ref().map(|progress| format!("{} of {}", progress.done, progress.total)),
+        rule: schedule.map(|schedule| &schedule.rule),
+        occurrence: schedule.map(|schedule| schedule.occurrence),
+        missed: schedule.map(|schedule| &schedule.missed),
+        attempts, last_error, version,
+    )
 }
 
 /// Prints the backlogs as the leader has last counted them.
 pub(super) async fn backlog(target: &Target) -> Done {
-    let cluster = target.connect().await?.get("/cluster/nodes").await?;
+    let cluster = target.connect().await?.get::<ClusterNodes>("/cluster/nodes").await?.body.cluster;
     // During a change of the leader, the former one may still report its last count.
-    let leader = items(&cluster["nodes"]).iter().find(|node| node["name"] == cluster["leader"]);
-    let report = leader.map_or(&Value::Null, |leader| &leader["report"]);
-    let jobs = &report["jobs"];
-    if jobs.is_null() {
-        return Err(
-            "no leader has reported its count of the sends; try again, or see `status`".into()
-        );
-    }
+    let leader = cluster.nodes.iter().find(|node| Some(&node.name) == cluster.leader.as_ref());
+    let Jobs { backlogs, waiting_sends: waiting, failing_sends: failing, dead_sends: dead, .. } =
+        leader
+            .and_then(|leader| leader.report.as_ref()?.jobs.as_ref())
+            .ok_or("no leader has reported its count of the sends; try again, or see `status`")?;
 
-    let backlogs = items(&jobs["backlogs"]);
-    let counts = json!({
-        "items": backlogs,
-        "waiting": jobs["waitingSends"],
-        "failing": jobs["failingSends"],
-        "dead": jobs["deadSends"],
-    });
+    let counts = json!({ "items": backlogs, "waiting": waiting, "failing": failing, "dead": dead });
     target.output.write(&counts, || {
-        let due = if backlogs.is_empty() {
-            "no send is due".to_owned()
-        } else {
-            table_of(backlogs, &["command", "count", "ageS"])
-        };
-        format!(
-            "{due}\nwaiting: {}, of which keep failing: {}; dead letters: {}",
-            counts["waiting"], counts["failing"], counts["dead"]
-        )
+        let rows =
+            Vec::from_iter(backlogs.iter().map(|backlog| row!(backlog; command, count, age_s)));
+        let due = if rows.is_empty() { "no send is due".to_owned() } else { table_of(&rows) };
+        format!("{due}\nwaiting: {waiting}, of which keep failing: {failing}; dead letters: {dead}")
     })
 }

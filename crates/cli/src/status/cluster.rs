@@ -1,78 +1,119 @@
 //! What needs an operator in the whole cluster. It lists the same problems as the dashboard's Overview.
 
+use std::collections::BTreeMap;
+
+use catga_operator_api::monitoring::{ClusterNodes, MissingReason};
 use catga_runtime::FindingCode;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::client::Call;
-use crate::node::NodeApi;
-use crate::output::{items, printable, text};
+use crate::node::{NodeApi, Reply};
+use crate::output::printable;
 
-/// The `state` of the cluster and its `problems`, or why they are unknown.
-pub(super) async fn read(api: &mut NodeApi) -> Value {
-    let why = match api.send_as_operator(Call::get("/cluster/nodes")).await {
-        Ok(answer) if answer.value()["nodes"].is_array() => return summary(&answer.value()),
-        Ok(answer) => format!("/cluster/nodes responds with {}; ask each node", answer.status),
-        Err(error) => error.detail.replace('\n', "; "),
-    };
-    json!({ "state": "unknown", "isComplete": false, "detail": why })
+/// The state of a cluster and its problems, or why they are unknown.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Cluster {
+    state: String,
+    /// True if every member has reported its findings.
+    is_complete: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) problems: Option<Vec<Problem>>,
+    /// Why the problems are unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detail: Option<String>,
 }
 
-fn summary(nodes: &Value) -> Value {
-    let mut problems = Vec::new();
-    let mut silent = Vec::new();
-    for member in items(&nodes["nodes"]).iter().filter(|it| it["report"].is_null()) {
-        let is_gone = matches!(text(&member["missing"]), "silent" | "stopping");
-        let message = if is_gone { "it does not answer" } else { "its findings are unknown" };
-        silent.extend(is_gone.then_some(&member["name"]));
-        let code = &member["missing"];
-        let nodes = [&member["name"]];
-        problems.push(
-            json!({ "code": code, "nodes": nodes, "message": message, "needsOperator": is_gone }),
-        );
-    }
-    let is_complete = problems.is_empty() && nodes["unasked"] == 0;
-    for finding in items(&nodes["findings"]) {
-        let code = text(&finding["code"]);
-        let node = &finding["node"];
-        let parameters = &finding["parameters"];
-        if code == FindingCode::MemberUnreachable.as_str()
-            && silent.contains(&&parameters["member"])
-        {
-            continue;
-        }
-        let mut alike =
-            problems.iter_mut().filter(|it| it["code"] == code && it["parameters"] == *parameters);
-        match alike.find_map(|it| it["nodes"].as_array_mut().filter(|it| !it.contains(node))) {
-            Some(nodes) => nodes.push(node.clone()),
-            None => problems.push(json!({
-                "code": code, "parameters": parameters, "nodes": [node], "message": finding["message"],
-                "needsOperator": !FindingCode::is_notice(code),
-            })),
-        }
-    }
-    json!({ "state": nodes["state"], "isComplete": is_complete, "problems": problems })
+/// A finding with the nodes that report it, or a member without a report.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Problem {
+    code: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parameters: Option<BTreeMap<String, String>>,
+    nodes: Vec<String>,
+    message: String,
+    needs_operator: bool,
 }
 
-/// A line about the `cluster`, and one for each problem.
-pub(super) fn lines(cluster: &Value) -> String {
-    let state = text(&cluster["state"]);
-    let problems = items(&cluster["problems"]);
-    let mut lines = match (state, problems.iter().filter(|it| it["needsOperator"] == true).count())
-    {
-        ("unknown", _) => format!("Only this node was checked: {}", text(&cluster["detail"])),
-        ("serving", 0) if cluster["isComplete"] == false => "The cluster serves".to_owned(),
-        ("serving", 0) => "The cluster serves, and nothing needs an operator".to_owned(),
-        ("serving", _) => "The cluster serves, but needs an operator".to_owned(),
-        _ => format!("The cluster does not serve: {state}"),
-    };
-    for it in problems {
-        let nodes = Vec::from_iter(items(&it["nodes"]).iter().map(text)).join(", ");
-        let kind = if it["needsOperator"] == true { "" } else { "notice: " };
-        lines += &format!(
-            "\n- {kind}{} ({nodes}): {}",
-            text(&it["code"]),
-            printable(text(&it["message"]))
-        );
+impl Cluster {
+    pub(super) async fn read(api: &mut NodeApi) -> Self {
+        let why = match api.send_as_operator(Call::get("/cluster/nodes")).await {
+            Ok(answer) => match answer.reply() {
+                Ok(nodes) => return Self::of(nodes),
+                Err(error) if answer.status.is_success() => error.detail,
+                Err(_) => format!("/cluster/nodes responds with {}; ask each node", answer.status),
+            },
+            Err(error) => error.detail.replace('\n', "; "),
+        };
+        Self { state: "unknown".to_owned(), is_complete: false, problems: None, detail: Some(why) }
     }
-    lines
+
+    fn of(Reply { body: ClusterNodes { cluster, findings }, json }: Reply<ClusterNodes>) -> Self {
+        // The types have no name for a state that only a newer release knows.
+        let as_sent = |pointer: &str| {
+            json.pointer(pointer).and_then(|word| word.as_str()).unwrap_or_default().to_owned()
+        };
+        let mut problems = Vec::new();
+        let mut silent = Vec::new();
+        for (index, member) in cluster.nodes.iter().enumerate() {
+            let Some(missing) = member.missing else { continue };
+            let is_gone = matches!(missing, MissingReason::Silent | MissingReason::Stopping);
+            let message = if is_gone { "it does not answer" } else { "its findings are unknown" };
+            silent.extend(is_gone.then_some(&member.name));
+            problems.push(Problem {
+                code: as_sent(&format!("/nodes/{index}/missing")),
+                parameters: None,
+                nodes: vec![member.name.clone()],
+                message: message.to_owned(),
+                needs_operator: is_gone,
+            });
+        }
+        let is_complete = problems.is_empty() && cluster.unasked == 0;
+
+        for finding in findings {
+            if finding.code == FindingCode::MemberUnreachable.as_str()
+                && finding.parameters.get("member").is_some_and(|member| silent.contains(&member))
+            {
+                continue;
+            }
+            let is_alike = |problem: &&mut Problem| {
+                problem.code == finding.code
+                    && problem.parameters.as_ref() == Some(&finding.parameters)
+                    && !problem.nodes.contains(&finding.node)
+            };
+            match problems.iter_mut().find(is_alike) {
+                Some(problem) => problem.nodes.push(finding.node),
+                None => problems.push(Problem {
+                    needs_operator: !FindingCode::is_notice(&finding.code),
+                    code: finding.code,
+                    parameters: Some(finding.parameters),
+                    nodes: vec![finding.node],
+                    message: finding.message,
+                }),
+            }
+        }
+        Self { state: as_sent("/state"), is_complete, problems: Some(problems), detail: None }
+    }
+
+    /// A line about the cluster, and one for each problem.
+    pub(super) fn lines(&self) -> String {
+        let problems = self.problems.as_deref().unwrap_or_default();
+        let mut lines = if let Some(detail) = &self.detail {
+            format!("Only this node was checked: {detail}")
+        } else if self.state != "serving" {
+            format!("The cluster does not serve: {}", self.state)
+        } else if problems.iter().any(|problem| problem.needs_operator) {
+            "The cluster serves, but needs an operator".to_owned()
+        } else if self.is_complete {
+            "The cluster serves, and nothing needs an operator".to_owned()
+        } else {
+            "The cluster serves".to_owned()
+        };
+        for Problem { code, nodes, message, needs_operator, .. } in problems {
+            let kind = if *needs_operator { "" } else { "notice: " };
+            lines += &format!("\n- {kind}{code} ({}): {}", nodes.join(", "), printable(message));
+        }
+        lines
+    }
 }

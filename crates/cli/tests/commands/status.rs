@@ -33,11 +33,19 @@ async fn said(nodes: Option<Value>, token: Option<&str>) -> String {
 async fn status_names_each_problem_once_and_claims_no_more_than_it_knows() {
     let token = Some(crate::TOKEN);
     let of = |state: &str, missing: Option<&str>, findings: &[(&str, &str)]| {
-        let finding = |(code, node): &(&str, &str)| json!({ "code": code, "node": node, "parameters": { "member": "c" }, "message": "why" });
+        let finding = |(code, node): &(&str, &str)| {
+            json!({
+                "code": code, "node": node, "parameters": { "member": "c" }, "message": "why",
+                "sinceMs": 0, "blocking": false,
+            })
+        };
         let member =
-            json!({ "name": "c", "missing": missing, "report": missing.is_none().then_some(1) });
+            json!({ "name": "c", "missing": missing, "hasVote": true, "clockOffsetMs": 0 });
         let findings = Vec::from_iter(findings.iter().map(finding));
-        Some(json!({ "state": state, "unasked": 0, "nodes": [member], "findings": findings }))
+        Some(json!({
+            "state": state, "unasked": 0, "nodes": [member], "findings": findings, "nowMs": 0, "askedNode": "a",
+            "term": 1, "log": "raft", "survives": "failover", "engineVersion": 1, "isChanging": false,
+        }))
     };
     for (nodes, expected) in [
         (
@@ -55,6 +63,10 @@ async fn status_names_each_problem_once_and_claims_no_more_than_it_knows() {
         (
             of("no-leader", Some("silent"), &[("member-unreachable", "a")]),
             "The cluster does not serve: no-leader\n- silent (c): it does not answer",
+        ),
+        (
+            of("of-a-newer-release", Some("novel"), &[]),
+            "The cluster does not serve: of-a-newer-release\n- notice: novel (c): its findings are unknown",
         ),
         (
             None,

@@ -1,3 +1,5 @@
+//! Makes a backup on request, and watches the directory of the backups.
+
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -6,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use catga_host::BoxFuture;
+use catga_operator_api::backups::BackupMade;
 use catga_runtime::{Backup, BackupError, Backups, FindingCode, Node};
 use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
-use serde::Serialize;
 
 use super::history::rejection::Rejection;
 use super::request::{AdminRequest, Answer};
@@ -29,36 +31,6 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     reply: Reply::Named(named!(BackupMade, "BackupMade")),
     ..BuiltIn::FOR_OPERATORS
 };
-
-/// A complete backup.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-#[serde(rename_all = "camelCase")]
-pub(super) struct BackupMade {
-    /// Its number in the backup directory.
-    number: u64,
-    /// The last journal position that it includes.
-    position: String,
-    /// When it was started.
-    at: String,
-    /// The id of the cluster; empty for a node without peers.
-    cluster: String,
-    /// The node that made it.
-    node: String,
-    /// The shard of that node, if the program has shards.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    shard: Option<String>,
-    /// How many pieces it consists of.
-    pieces: u64,
-    /// The size of all pieces.
-    bytes: u64,
-    /// How many pieces were copied.
-    new_pieces: u64,
-    /// How many bytes were copied.
-    new_bytes: u64,
-    /// The views that it lacks, and that a restore cannot rebuild whole.
-    lacking: Vec<String>,
-}
 
 /// The backup directory of the node. It is not recreated if its volume is unmounted while the node runs.
 #[derive(Clone, Debug)]
@@ -104,7 +76,8 @@ impl BackupDirectory {
     fn prepare(&self, node: &Node) -> BoxFuture<'static, ()> {
         let Self { backups, had_backups, unusable } = self.clone();
         let files = node.host().files();
-        let is_scheduled = node.scheduled_backups().is_some_and(|it| it.dir() == backups.dir());
+        let is_scheduled =
+            node.scheduled_backups().is_some_and(|other| other.dir() == backups.dir());
         let must_exist = backups.objects().is_none() && !node.may_create_backups(&backups);
         Box::pin(async move {
             let is_missing = must_exist
@@ -185,26 +158,24 @@ pub(super) async fn back_up(request: &mut AdminRequest) -> Answer {
     let made = request.node.backup(directory.backups.clone()).await;
     let made = made.map(|backup| {
         let shard = request.node.exports().shard();
-        own_json(StatusCode::CREATED, &BackupMade { shard, ..backup.into() })
+        own_json(StatusCode::CREATED, &BackupMade { shard, ..backup_reply(backup) })
     });
     directory.answer(made, request)
 }
 
-impl From<Backup> for BackupMade {
-    fn from(backup: Backup) -> Self {
-        Self {
-            number: backup.number,
-            position: backup.position.to_string(),
-            at: backup.at.to_string(),
-            cluster: backup.cluster,
-            node: backup.node.to_string(),
-            shard: None,
-            pieces: backup.pieces,
-            bytes: backup.bytes,
-            new_pieces: backup.new_pieces,
-            new_bytes: backup.new_bytes,
-            lacking: backup.lacking,
-        }
+pub(super) fn backup_reply(backup: Backup) -> BackupMade {
+    BackupMade {
+        number: backup.number,
+        position: backup.position.to_string(),
+        at: backup.at.to_string(),
+        cluster: backup.cluster,
+        node: backup.node.to_string(),
+        shard: None,
+        pieces: backup.pieces,
+        bytes: backup.bytes,
+        new_pieces: backup.new_pieces,
+        new_bytes: backup.new_bytes,
+        lacking: backup.lacking,
     }
 }
 

@@ -1,4 +1,5 @@
-use std::collections::BTreeMap;
+//! Serves `/health`, and the probes `/readyz`, `/startupz` and `/livez`.
+
 use std::sync::Arc;
 
 use axum::Router;
@@ -7,9 +8,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
+use catga_operator_api::health::{DEGRADED, HEALTHY, Health, HealthFinding, UNHEALTHY};
 use catga_runtime::{Finding, FindingCode, Node, NodeState};
 use parking_lot::Mutex;
-use serde::Serialize;
 
 use crate::Role;
 use crate::auth::access::{Access, Audience, Guard};
@@ -21,50 +22,6 @@ use crate::response::reply::own_json;
 
 /// No cache may pass on the reasons that an operator has got.
 const NO_STORE: [(HeaderName, &str); 1] = [(CACHE_CONTROL, "no-store")];
-
-/// The body of every health response.
-#[derive(Debug, Serialize)]
-struct Health {
-    status: Status,
-    /// None while the node is starting. So is `version`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    version: Option<String>,
-    /// Why it is not healthy; empty if it is.
-    reasons: Vec<String>,
-    /// The same problems for programs. Only `/health` has them, and only for callers who may see the reasons.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    findings: Option<Vec<FindingBody>>,
-}
-
-#[derive(Debug, Serialize)]
-struct FindingBody {
-    code: &'static str,
-    class: &'static str,
-    parameters: BTreeMap<&'static str, String>,
-    message: String,
-    since: String,
-    blocking: bool,
-}
-
-impl From<Finding> for FindingBody {
-    fn from(finding: Finding) -> Self {
-        let Finding { code, class, parameters, message, since, is_blocking, .. } = finding;
-        let class = class.as_str();
-        let since = since.to_string();
-        Self { code, class, parameters, message, since, blocking: is_blocking }
-    }
-}
-
-#[derive(Debug, PartialEq, Serialize)]
-enum Status {
-    Healthy,
-    /// The node serves, but a check fails.
-    Degraded,
-    /// The node cannot serve.
-    Unhealthy,
-}
 
 struct HealthState {
     node: Node,
@@ -100,9 +57,9 @@ pub(crate) fn pages(
     [
         ("/health", health.on(&Method::GET)),
         ("/readyz", ready.on(&Method::GET)),
-        ("/startupz", get(move |_| started.started().response())),
+        ("/startupz", get(move |_| response(&started.started()))),
         // Always healthy: a restart does not help a node without a quorum.
-        ("/livez", get(move |_| alive.body(Status::Healthy, Vec::new()).response())),
+        ("/livez", get(move |_| response(&alive.body(HEALTHY, Vec::new())))),
     ]
 }
 
@@ -134,38 +91,42 @@ pub(crate) type WaitReason = Arc<Mutex<Option<&'static str>>>;
 /// The same routes for a node that is starting: only `/livez` is healthy. The others add the `wait_reason`, if there
 /// is one.
 pub(crate) fn starting(wait_reason: WaitReason) -> Router {
-    let response = |status, reasons| {
-        Health { status, node: None, version: None, reasons, findings: None }.response()
+    let answer = |status: &str, reasons| {
+        response(&Health { status: status.to_owned(), reasons, ..Health::default() })
     };
     let not_yet = get(move |_| {
         let mut reasons = vec!["the node is starting".to_owned()];
         reasons.extend(wait_reason.lock().map(str::to_owned));
-        response(Status::Unhealthy, reasons)
+        answer(UNHEALTHY, reasons)
     });
     Router::new()
         .route("/health", not_yet.clone())
         .route("/readyz", not_yet.clone())
         .route("/startupz", not_yet)
-        .route("/livez", get(move |_| response(Status::Healthy, Vec::new())))
+        .route("/livez", get(move |_| answer(HEALTHY, Vec::new())))
 }
 
 impl HealthState {
     async fn health(self: Arc<Self>, request: Parts) -> Response {
         let catga_runtime::Health { not_ready, degraded, mut findings, .. } = self.node.health();
         // Without callers, strangers see the findings too.
-        for it in findings.iter_mut().filter(|it| it.code == FindingCode::WorkPaused.as_str()) {
-            it.message = format!("`{}` is paused; `status` says by whom", it.parameters["name"]);
+        for finding in &mut findings {
+            if finding.code == FindingCode::WorkPaused.as_str() {
+                let name = &finding.parameters["name"];
+                finding.message = format!("`{name}` is paused; `status` says by whom");
+            }
         }
         let mut reasons = self.with_draining(not_ready);
         let status = match (reasons.is_empty(), degraded.is_empty()) {
-            (false, _) => Status::Unhealthy,
-            (true, false) => Status::Degraded,
-            (true, true) => Status::Healthy,
+            (false, _) => UNHEALTHY,
+            (true, false) => DEGRADED,
+            (true, true) => HEALTHY,
         };
-        reasons.extend(findings.iter().filter(|it| !it.is_blocking).map(|it| it.message.clone()));
+        let warnings = findings.iter().filter(|finding| !finding.is_blocking);
+        reasons.extend(warnings.map(|finding| finding.message.clone()));
         let is_hidden = self.hide(&mut reasons, &request).await;
-        let findings = (!is_hidden).then(|| findings.into_iter().map(Into::into).collect());
-        (NO_STORE, Health { findings, ..self.body(status, reasons) }.response()).into_response()
+        let findings = (!is_hidden).then(|| findings.into_iter().map(finding_reply).collect());
+        (NO_STORE, response(&Health { findings, ..self.body(status, reasons) })).into_response()
     }
 
     /// Replaces the `reasons` by their number and returns true, unless the sender of `request` may see them. A reason
@@ -202,16 +163,16 @@ impl HealthState {
 
     async fn ready(self: Arc<Self>, request: Parts) -> Response {
         let mut reasons = self.with_draining(self.node.health().not_ready);
-        let status = if reasons.is_empty() { Status::Healthy } else { Status::Unhealthy };
+        let status = if reasons.is_empty() { HEALTHY } else { UNHEALTHY };
         self.hide(&mut reasons, &request).await;
-        (NO_STORE, self.body(status, reasons).response()).into_response()
+        (NO_STORE, response(&self.body(status, reasons))).into_response()
     }
 
     fn started(&self) -> Health {
         if self.node.cluster().status().state == NodeState::Starting {
-            self.body(Status::Unhealthy, vec!["the node has not finished starting".to_owned()])
+            self.body(UNHEALTHY, vec!["the node has not finished starting".to_owned()])
         } else {
-            self.body(Status::Healthy, Vec::new())
+            self.body(HEALTHY, Vec::new())
         }
     }
 
@@ -223,19 +184,32 @@ impl HealthState {
         reasons
     }
 
-    fn body(&self, status: Status, reasons: Vec<String>) -> Health {
+    fn body(&self, status: &str, reasons: Vec<String>) -> Health {
         let node = self.node.name().to_string();
         let version = self.version.clone();
-        Health { status, node: Some(node), version: Some(version), reasons, findings: None }
+        Health {
+            status: status.to_owned(),
+            node: Some(node),
+            version: Some(version),
+            reasons,
+            findings: None,
+        }
     }
 }
 
-impl Health {
-    fn response(&self) -> Response {
-        let code = match self.status {
-            Status::Unhealthy => StatusCode::SERVICE_UNAVAILABLE,
-            _ => StatusCode::OK,
-        };
-        own_json(code, self)
+fn finding_reply(finding: Finding) -> HealthFinding {
+    let parameters = finding.parameters.into_iter().map(|(name, value)| (name.to_owned(), value));
+    HealthFinding {
+        code: finding.code.to_owned(),
+        class: finding.class.as_str().to_owned(),
+        parameters: parameters.collect(),
+        message: finding.message,
+        since: finding.since,
+        blocking: finding.is_blocking,
     }
+}
+
+fn response(health: &Health) -> Response {
+    let is_unhealthy = health.status == UNHEALTHY;
+    own_json(if is_unhealthy { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK }, health)
 }

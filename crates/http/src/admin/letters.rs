@@ -1,12 +1,13 @@
-//! Lists, counts, retries and discards the dead letters of subscribers, bridges, tables and sends.
+//! Lists, counts, retries and discards the dead letters of subscribers, bridges, tables and jobs.
 
 use std::cmp::Reverse;
 
 use axum::http::{Method, StatusCode};
 use axum::response::IntoResponse;
+use catga_operator_api::dead_letters::{DeadLetter, DeadLetterGroup};
+use catga_operator_api::{List, Page};
 use catga_runtime::{Letter, LetterGroup, LetterKind, Letters, Node};
-use catga_vocabulary::{Fault, FaultCode, Timestamp};
-use serde::Serialize;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, found, page};
 use crate::Role;
@@ -21,8 +22,8 @@ pub(super) const ROUTES: &[AdminRoute] = &[
     (DISCARD, |request| Box::pin(discard(request))),
 ];
 
-/// How the id of a send begins. The rest is its name, which may contain a key.
-const SEND_PREFIX: &str = "send:";
+/// How the id of a job begins. The rest is its name, which may contain a key.
+const JOB_PREFIX: &str = "send:";
 
 const KIND: QueryParam = QueryParam::text(
     "kind",
@@ -61,8 +62,8 @@ const LIST: BuiltIn = BuiltIn {
     summary: "Lists the dead letters of subscribers, bridges, tables and sends",
     role: Some(Role::Viewer),
     query: &[KIND, SOURCE, CAUSE, WHOLE_CAUSE, FROM, LIMIT],
-    answer: "A page: `items`, and `next` unless it is the last",
-    reply: Reply::Named(named!(LetterPage, "CatgaLetters")),
+    answer: "A page: those of subscribers and bridges, then of tables, then of sends. A viewer gets no page that begins at a send",
+    reply: Reply::Named(named!(Page<DeadLetter>, "CatgaLetters")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -72,7 +73,7 @@ const CAUSES: BuiltIn = BuiltIn {
     summary: "Counts all dead letters by source and cause",
     query: &[KIND, SOURCE, CAUSE, WHOLE_CAUSE],
     answer: "The groups, the largest first. A viewer gets one for each source",
-    reply: Reply::Named(named!(Groups, "CatgaLetterGroups")),
+    reply: Reply::Named(named!(List<DeadLetterGroup>, "CatgaLetterGroups")),
     ..LIST
 };
 
@@ -83,7 +84,7 @@ const SHOW: BuiltIn = BuiltIn {
     params: &[("id", "The id of the dead letter, as the list has it")],
     query: &[ID],
     answer: "The dead letter. For an event that was discarded lately, the status is 410 in place of 404",
-    reply: Reply::Named(named!(LetterBody, "CatgaLetter")),
+    reply: Reply::Named(named!(DeadLetter, "CatgaLetter")),
     role: Some(Role::Reader),
     ..LIST
 };
@@ -110,170 +111,74 @@ const DISCARD: BuiltIn = BuiltIn {
     ..RETRY
 };
 
-/// A page of dead letters.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetters))]
-struct LetterPage {
-    /// Those of subscribers and bridges, then of tables, then of sends.
-    items: Vec<LetterBody>,
-    /// Where the next page begins; null after the last. A viewer gets no page that begins at a send.
-    next: Option<String>,
+fn letter_reply(letter: Letter, is_viewer: bool) -> DeadLetter {
+    let cause = letter.cause();
+    let reply = DeadLetter {
+        id: (!is_viewer || letter.kind != LetterKind::Send).then_some(letter.id),
+        kind: letter.kind.as_str().to_owned(),
+        source: letter.source,
+        message: letter.message,
+        stream: None,
+        attempts: letter.attempts,
+        error: None,
+        cause: None,
+        at: letter.at,
+        waiting: letter.waiting,
+        version: None,
+        running: letter.running,
+        retrying: letter.retrying,
+        discarding: letter.discarding,
+        held: letter.held,
+    };
+    if is_viewer {
+        return reply;
+    }
+    DeadLetter {
+        stream: letter.stream.map(|stream| stream.as_str().to_owned()),
+        error: Some(letter.error),
+        cause: Some(cause),
+        version: Some(letter.version),
+        ..reply
+    }
 }
 
-/// Work that has failed for good.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetter))]
-struct LetterBody {
-    /// Its id. A viewer does not get that of a send.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    id: Option<String>,
-    /// `subscriber`, `outbox`, `inbox`, `table` or `send`.
-    kind: &'static str,
-    /// The name of its subscriber, bridge, table or command.
-    source: String,
-    /// The name of the event or the command that has failed.
-    message: String,
-    /// The stream of the event. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stream: Option<String>,
-    /// The number of attempts.
-    attempts: u32,
-    /// The last error. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-    /// The error without numbers, ids and quoted parts. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cause: Option<String>,
-    /// The time of the last attempt; null if it is not known.
-    #[cfg_attr(test, schema(value_type = Option<String>))]
-    at: Option<Timestamp>,
-    /// The number of later events that wait behind it.
-    waiting: usize,
-    /// Changes when it fails again, or another dead send takes its name. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    version: Option<u64>,
-    /// True if an attempt may be running.
-    running: bool,
-    /// True until a retry has used all its attempts. The attempts of an outage do not count.
-    retrying: bool,
-    /// True if its discard is recorded, and waits.
-    discarding: bool,
-    /// True if a retry or the discard of an event would wait, since its source is paused or this node holds its jobs.
-    held: bool,
+fn group_reply(group: LetterGroup) -> DeadLetterGroup {
+    DeadLetterGroup {
+        kind: group.kind.as_str().to_owned(),
+        source: group.source,
+        cause: group.cause,
+        count: group.count,
+        waiting: group.waiting,
+        retrying: group.retrying,
+        discarding: group.discarding,
+        held: group.held,
+        error: Some(group.error),
+        first: group.first,
+        last: group.last,
+    }
 }
 
-/// The dead letters, counted by source and cause.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetterGroups))]
-struct Groups {
-    /// The largest first.
-    items: Vec<GroupBody>,
-}
-
-/// The dead letters of one source that have the same cause.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetterGroup))]
-struct GroupBody {
-    /// Their kind.
-    kind: &'static str,
-    /// The name of their subscriber, bridge, table or command.
-    source: String,
-    /// Their cause; null for all further causes of the source, after 1,000 groups, and for a viewer.
-    cause: Option<String>,
-    /// Their number.
-    count: usize,
-    /// The number of later events that wait behind them.
-    waiting: usize,
-    /// The number of them that are being retried.
-    retrying: usize,
-    /// The number of them whose discard is recorded, and waits.
-    discarding: usize,
-    /// True if their source is paused, or this node holds its jobs.
-    held: bool,
-    /// The error of the one that has failed last. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-    /// The earliest of their last attempts.
-    #[cfg_attr(test, schema(value_type = Option<String>))]
-    first: Option<Timestamp>,
-    /// The latest of their last attempts.
-    #[cfg_attr(test, schema(value_type = Option<String>))]
-    last: Option<Timestamp>,
-}
-
-impl LetterBody {
-    fn new(letter: Letter, is_viewer: bool) -> Self {
-        let mut body = Self {
-            id: None,
-            kind: letter.kind.as_str(),
-            source: letter.source.clone(),
-            message: letter.message.clone(),
-            stream: None,
-            attempts: letter.attempts,
-            error: None,
-            cause: None,
-            at: letter.at,
-            waiting: letter.waiting,
-            version: None,
-            running: letter.running,
-            retrying: letter.retrying,
-            discarding: letter.discarding,
-            held: letter.held,
+/// Joins the groups of each source, and leaves out their texts.
+fn for_viewer(groups: Vec<DeadLetterGroup>) -> Vec<DeadLetterGroup> {
+    let mut items = Vec::<DeadLetterGroup>::new();
+    for group in groups {
+        let is_same = |joined: &&mut DeadLetterGroup| {
+            joined.kind == group.kind && joined.source == group.source
         };
-        if !is_viewer {
-            body.cause = Some(letter.cause());
-            body.stream = letter.stream.map(|stream| stream.as_str().to_owned());
-            body.error = Some(letter.error);
-            body.version = Some(letter.version);
-        }
-        if !is_viewer || letter.kind != LetterKind::Send {
-            body.id = Some(letter.id);
-        }
-        body
+        let Some(joined) = items.iter_mut().find(is_same) else {
+            items.push(DeadLetterGroup { cause: None, error: None, ..group });
+            continue;
+        };
+        joined.count += group.count;
+        joined.waiting += group.waiting;
+        joined.retrying += group.retrying;
+        joined.discarding += group.discarding;
+        joined.held |= group.held;
+        joined.first = joined.first.into_iter().chain(group.first).min();
+        joined.last = joined.last.max(group.last);
     }
-}
-
-impl From<LetterGroup> for GroupBody {
-    fn from(group: LetterGroup) -> Self {
-        Self {
-            kind: group.kind.as_str(),
-            source: group.source,
-            cause: group.cause,
-            count: group.count,
-            waiting: group.waiting,
-            retrying: group.retrying,
-            discarding: group.discarding,
-            held: group.held,
-            error: Some(group.error),
-            first: group.first,
-            last: group.last,
-        }
-    }
-}
-
-impl Groups {
-    /// Joins the groups of each source, and leaves out their texts.
-    fn for_viewer(self) -> Self {
-        let mut items = Vec::<GroupBody>::new();
-        for group in self.items {
-            let is_same = |joined: &&mut GroupBody| {
-                joined.kind == group.kind && joined.source == group.source
-            };
-            let Some(joined) = items.iter_mut().find(is_same) else {
-                items.push(GroupBody { cause: None, error: None, ..group });
-                continue;
-            };
-            joined.count += group.count;
-            joined.waiting += group.waiting;
-            joined.retrying += group.retrying;
-            joined.discarding += group.discarding;
-            joined.held |= group.held;
-            joined.first = joined.first.into_iter().chain(group.first).min();
-            joined.last = joined.last.max(group.last);
-        }
-        items.sort_by_key(|group| Reverse(group.count));
-        Self { items }
-    }
+    items.sort_by_key(|group| Reverse(group.count));
+    items
 }
 
 /// The parameters that select dead letters.
@@ -330,16 +235,16 @@ async fn list(request: &mut AdminRequest) -> Answer {
     let is_viewer = request.checked()?.is_viewer();
     if is_viewer {
         filter.check_for_viewer()?;
-        // By trying beginnings of pages, a viewer could guess the names of sends.
-        if from.starts_with(SEND_PREFIX) {
+        // By trying beginnings of pages, a viewer could guess the names of jobs.
+        if from.starts_with(JOB_PREFIX) {
             return Err(Fault::invalid("a viewer cannot begin a page at a send").into());
         }
     }
 
     let page = filter.letters(&request.node).list(&from, limit).await?;
-    found(&LetterPage {
-        items: page.items.into_iter().map(|letter| LetterBody::new(letter, is_viewer)).collect(),
-        next: page.next.filter(|next| !(is_viewer && next.starts_with(SEND_PREFIX))),
+    found(&Page {
+        items: page.items.into_iter().map(|letter| letter_reply(letter, is_viewer)).collect(),
+        next: page.next.filter(|next| !(is_viewer && next.starts_with(JOB_PREFIX))),
     })
 }
 
@@ -351,8 +256,8 @@ async fn causes(request: &mut AdminRequest) -> Answer {
     }
 
     let counted = filter.letters(&request.node).groups().await?;
-    let groups = Groups { items: counted.into_iter().map(GroupBody::from).collect() };
-    found(&if is_viewer { groups.for_viewer() } else { groups })
+    let groups = counted.into_iter().map(group_reply).collect();
+    found(&List { items: if is_viewer { for_viewer(groups) } else { groups } })
 }
 
 async fn show(request: &mut AdminRequest) -> Answer {
@@ -360,7 +265,7 @@ async fn show(request: &mut AdminRequest) -> Answer {
     let request = request.checked()?;
     let letters = request.node.letters();
     if let Some(letter) = letters.get(&id).await? {
-        return found(&LetterBody::new(letter, request.is_viewer()));
+        return found(&letter_reply(letter, request.is_viewer()));
     }
     // Read second, so that it has the discard that has removed the dead letter.
     if letters.was_discarded(&id).await? {

@@ -1,8 +1,10 @@
+//! Names the sender of a request to an operator route.
+
 use std::sync::Arc;
 
 use axum::http::request::Parts;
+use catga_operator_api::passes::Pass;
 
-use crate::auth::passes::Pass;
 use crate::{Caller, Role};
 
 /// The sender of an admitted request to an operator route.
@@ -18,7 +20,8 @@ impl Operator {
         if let Some(pass) = request.extensions.get::<Pass>() {
             return Self { name: pass.name.as_str().into(), role: pass.role };
         }
-        let name = Caller::of(request).map_or_else(|| "admin-token".into(), |it| it.id.clone());
+        let name =
+            Caller::of(request).map_or_else(|| "admin-token".into(), |caller| caller.id.clone());
         Self { name, role: Role::Operator }
     }
 }

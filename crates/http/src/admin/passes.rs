@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
+use catga_operator_api::List;
+use catga_operator_api::passes::{NewPass, Pass};
 use catga_vocabulary::Fault;
-use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
-use crate::auth::passes::Pass;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::response::reply::own_json;
 use crate::schema::built_in::named;
@@ -34,7 +34,7 @@ const LIST: BuiltIn = BuiltIn {
     summary: "Lists the passes of the dashboard that work at this node",
     role: None,
     answer: "The passes, by their expiry",
-    reply: Reply::Named(named!(PassList, "CatgaPassList")),
+    reply: Reply::Named(named!(List<Pass>, "CatgaPassList")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -82,25 +82,8 @@ const LOG_OUT: BuiltIn = BuiltIn {
     ..REVOKE
 };
 
-/// The passes that work at a node.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaPassList))]
-struct PassList {
-    items: Vec<Pass>,
-}
-
-/// A pass that was just created.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaNewPass))]
-struct NewPass {
-    /// The secret, for the header `Catga-Pass`. No node can show it again.
-    pass: String,
-    #[serde(flatten)]
-    details: Pass,
-}
-
 async fn list(request: &mut AdminRequest) -> Answer {
-    found(&PassList { items: request.checked()?.state.passes.list().await? })
+    found(&List { items: request.checked()?.state.passes.list().await? })
 }
 
 async fn create(request: &mut AdminRequest) -> Answer {

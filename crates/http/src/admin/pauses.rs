@@ -1,6 +1,8 @@
-//! Pauses, resumes and runs schedules, subscribers and sends.
+//! Pauses, resumes and runs schedules, subscribers and jobs.
 
 use axum::http::Method;
+use catga_operator_api::List;
+use catga_operator_api::pauses::PausedWork;
 use catga_runtime::{Pausable, Pause};
 use catga_vocabulary::{Fault, FaultCode};
 
@@ -8,7 +10,7 @@ use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use super::sends;
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
-use crate::schema::json::object;
+use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
     (LIST, |it| Box::pin(list(it))),
@@ -24,8 +26,8 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListPausedWork",
     summary: "Lists the work that operators have paused",
     role: Some(Role::Viewer),
-    answer: "`items`, each with `kind`, `name`, `since` and, except for a viewer, `by` and `reason`",
-    reply: Reply::Object,
+    answer: "The paused work",
+    reply: Reply::Named(named!(List<PausedWork>, "CatgaPauses")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -59,13 +61,16 @@ const RUN: BuiltIn = BuiltIn {
 };
 
 async fn list(request: &mut AdminRequest) -> Answer {
-    let mut items = Vec::new();
-    let pauses = request.checked()?.node.pauses().list().await?;
-    for Pause { kind, name, by, reason, since, .. } in pauses {
-        let (by, reason) = (!request.is_viewer()).then_some((by, reason)).unzip();
-        items.push(object! { "kind": kind.as_str(), "name": name, "since": since, "by": by, "reason": reason });
-    }
-    found(&object! { "items": items })
+    let is_viewer = request.checked()?.is_viewer();
+    let item = |Pause { kind, name, by, reason, since, .. }| PausedWork {
+        kind: kind.as_str().to_owned(),
+        name,
+        since,
+        by: (!is_viewer).then_some(by),
+        reason: (!is_viewer).then_some(reason),
+    };
+    let pauses = request.node.pauses().list().await?;
+    found(&List { items: pauses.into_iter().map(item).collect() })
 }
 
 async fn pause(request: &mut AdminRequest) -> Answer {

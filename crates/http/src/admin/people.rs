@@ -1,6 +1,8 @@
+//! Erases people, and rotates the keys of their personal data.
+
 use axum::http::{Method, StatusCode};
+use catga_operator_api::people::Rotated;
 use catga_vocabulary::{Fault, FaultCode};
-use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, acting_for, done, found};
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
@@ -40,14 +42,6 @@ const ROTATE: BuiltIn = BuiltIn {
     reply: Reply::Named(named!(Rotated, "Rotated")),
     ..ERASE
 };
-
-/// The result of a rotation.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema))]
-struct Rotated {
-    /// The number of keys that had another root key.
-    rotated: u64,
-}
 
 async fn erase(request: &mut AdminRequest) -> Answer {
     let reason = request.query.text(REASON.name);

@@ -1,12 +1,12 @@
-//! Shows, retries and discards the sends that have not run.
+//! Shows, retries and discards the jobs that have not run.
 
 use std::collections::BTreeSet;
 
 use axum::http::Method;
-use catga_runtime::{Node, Progress, SagaName, SendFilter, SendStatus};
-use catga_vocabulary::{Fault, FaultCode, Timestamp, owned_name};
-use serde::Serialize;
-use serde_json::{Value, json};
+use catga_operator_api::jobs::{CompensatedSaga, Job, JobProgress, JobSchedule, ViewerJob};
+use catga_operator_api::{List, Page};
+use catga_runtime::{Node, Progress, SendFilter, SendStatus};
+use catga_vocabulary::{Fault, FaultCode, owned_name};
 
 use super::history::parameters::time;
 use super::history::rejection::Rejection;
@@ -14,7 +14,6 @@ use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, done, found,
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
-use crate::schema::json::object;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
     (LIST, |it| Box::pin(list(it))),
@@ -61,8 +60,8 @@ const LIST: BuiltIn = BuiltIn {
     summary: "Lists the sends that have not run",
     role: Some(Role::Viewer),
     query: &[BY_TIME, COMMAND, FAILING, SINCE, UNTIL, FROM, LIMIT],
-    answer: "A page: `items`, and `next` unless it is the last",
-    reply: Reply::Named(named!(Sends, "CatgaSends")),
+    answer: "A page, in the order of the names, or of the times with `byTime`. A viewer gets only the first page",
+    reply: Reply::Named(named!(Page<Job>, "CatgaSends")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -76,7 +75,7 @@ const SHOW: BuiltIn = BuiltIn {
     )],
     query: &[NAME, TENANT],
     answer: "The send with its payload",
-    reply: Reply::Named(named!(SendBody, "CatgaSend")),
+    reply: Reply::Named(named!(Job, "CatgaSend")),
     role: Some(Role::Reader),
     ..LIST
 };
@@ -103,147 +102,29 @@ const DISCARD: BuiltIn = BuiltIn {
     ..RETRY
 };
 
-/// A page of the sends that have not run.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSends))]
-struct Sends {
-    /// In the order of their names, or of their times with `byTime`.
-    items: Vec<SendBody>,
-    /// Where the next page begins; null after the last. A viewer gets only the first page.
-    next: Option<String>,
-}
-
-/// A send that waits or is a dead letter.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSend))]
-#[serde(rename_all = "camelCase")]
-struct SendBody {
-    /// Its name. A viewer does not get it.
-    #[cfg_attr(test, schema(required = false))]
-    name: String,
-    /// The name of its command.
-    command: String,
-    /// The command; not in a list.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    payload: Option<Value>,
-    /// When the next attempt is due; null for a dead letter.
-    #[cfg_attr(test, schema(required, value_type = Option<String>))]
-    due: Option<Timestamp>,
-    /// The number of failed attempts.
-    attempts: u32,
-    /// The error of the last of them. A viewer does not get it.
-    last_error: Option<String>,
-    /// That error without numbers, ids and quoted parts. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cause: Option<String>,
-    /// Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
-    #[cfg_attr(test, schema(required = false))]
-    version: u64,
-    /// True if an attempt may be running. A viewer does not get it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    running: bool,
-    /// What the running attempt has last reported. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    progress: Option<SendProgress>,
-    /// Its rule and its next occurrence, if a handler has scheduled it. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    schedule: Option<ScheduleOfSend>,
-    /// The saga whose compensation it repeats.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    compensated_saga: Option<CompensatedSaga>,
-}
-
-/// The rule and the next occurrence of a send that recurs. To discard the send ends its schedule.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSendSchedule))]
-struct ScheduleOfSend {
-    /// Its calendar in words.
-    rule: String,
-    /// The time of the first occurrence that has not ended.
-    #[cfg_attr(test, schema(value_type = String))]
-    occurrence: Timestamp,
-    /// Which missed occurrences run: `all`, `one` or `none`.
-    missed: &'static str,
-}
-
-/// How far a send is.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSendProgress))]
-struct SendProgress {
-    done: u64,
-    total: u64,
-}
-
-/// The saga whose compensation a send repeats.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCompensatedSaga))]
-struct CompensatedSaga {
-    /// The name of its command.
-    command: String,
-    /// Its key. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<String>,
-    /// The caller to whom the key belongs. A viewer does not get it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    principal: Option<String>,
-}
-
-impl CompensatedSaga {
-    fn for_reader(saga: SagaName) -> Self {
-        Self { command: saga.command, key: Some(saga.key), principal: saga.principal }
-    }
-
-    fn for_viewer(saga: SagaName) -> Self {
-        Self { command: saga.command, key: None, principal: None }
-    }
-}
-
-/// What a viewer gets of a [`SendBody`].
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ViewerSend {
-    command: String,
-    due: Option<Timestamp>,
-    attempts: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    compensated_saga: Option<CompensatedSaga>,
-}
-
-impl From<SendStatus> for SendBody {
-    fn from(send: SendStatus) -> Self {
-        let cause = send.cause();
-        let schedule = send.schedule.clone().map(|schedule| ScheduleOfSend {
+fn job_reply(job: SendStatus) -> Job {
+    let cause = job.cause();
+    Job {
+        name: job.name,
+        command: job.command,
+        payload: job.payload,
+        due: job.due,
+        attempts: job.attempts,
+        last_error: job.last_error,
+        cause,
+        version: job.version,
+        running: job.running,
+        progress: job.progress.map(|Progress { done, total }| JobProgress { done, total }),
+        schedule: job.schedule.map(|schedule| JobSchedule {
             rule: schedule.rule,
             occurrence: schedule.occurrence,
-            missed: schedule.missed,
-        });
-        let progress = send.progress.map(|Progress { done, total }| SendProgress { done, total });
-        let compensated_saga = send.compensated_saga.clone().map(CompensatedSaga::for_reader);
-        let SendStatus {
-            name, command, payload, due, attempts, last_error, version, running, ..
-        } = send;
-        Self {
-            name,
-            command,
-            payload,
-            due,
-            attempts,
-            last_error,
-            cause,
-            version,
-            running,
-            progress,
-            schedule,
-            compensated_saga,
-        }
-    }
-}
-
-impl From<SendStatus> for ViewerSend {
-    fn from(send: SendStatus) -> Self {
-        let SendStatus { command, due, attempts, compensated_saga, .. } = send;
-        let compensated_saga = compensated_saga.map(CompensatedSaga::for_viewer);
-        Self { command, due, attempts, compensated_saga }
+            missed: schedule.missed.to_owned(),
+        }),
+        compensated_saga: job.compensated_saga.map(|saga| CompensatedSaga {
+            command: saga.command,
+            key: Some(saga.key),
+            principal: saga.principal,
+        }),
     }
 }
 
@@ -262,18 +143,17 @@ async fn list(request: &mut AdminRequest) -> Answer {
     }
 
     let page = sends.find(&filter, &from, limit).await?;
-    let items = page.items.into_iter();
-    found(&if request.is_viewer() {
-        object! { "items": items.map(ViewerSend::from).collect::<Vec<_>>() }
-    } else {
-        json!(Sends { items: items.map(SendBody::from).collect(), next: page.next })
-    })
+    let jobs = page.items.into_iter().map(job_reply);
+    if request.is_viewer() {
+        return found(&List { items: jobs.map(ViewerJob::from).collect() });
+    }
+    found(&Page { items: jobs.collect(), next: page.next })
 }
 
 async fn show(request: &mut AdminRequest) -> Answer {
     let name = listed_name(request).await?;
     let node = &request.node;
-    found(&SendBody::from(node.sends().get(&name).await?))
+    found(&job_reply(node.sends().get(&name).await?))
 }
 
 async fn retry(request: &mut AdminRequest) -> Answer {
@@ -304,7 +184,7 @@ pub(super) fn name(request: &mut AdminRequest) -> String {
     request.query.text(NAME.name).unwrap_or_else(|| request.param("name"))
 }
 
-/// The name in the request, or with a `tenant` the name under which that tenant's send is listed. It checks the query,
+/// The name in the request, or with a `tenant` the name under which that tenant's job is listed. It checks the query,
 /// so read the other parameters first.
 pub(super) async fn listed_name(request: &mut AdminRequest) -> Result<String, Rejection> {
     let name = name(request);
@@ -314,11 +194,11 @@ pub(super) async fn listed_name(request: &mut AdminRequest) -> Result<String, Re
 
     let one_part = name.replace('%', "%25").replace('/', "%2F");
     let mut names = BTreeSet::new();
-    // An earlier release has stored the send under its plain name.
+    // An earlier release has stored the job under its plain name.
     for stored in [owned_name(&name, &tenant), owned_name(&one_part, &tenant), name.clone()] {
         match sends.get(&stored).await {
-            Ok(send) if send.tenant.as_deref() == Some(tenant.as_str()) => {
-                names.insert(send.name);
+            Ok(job) if job.tenant.as_deref() == Some(tenant.as_str()) => {
+                names.insert(job.name);
             }
             Err(fault) if fault.code() != FaultCode::NotFound => return Err(fault.into()),
             _ => {}
@@ -340,27 +220,27 @@ pub(super) fn version(request: &mut AdminRequest) -> Option<u64> {
     request.query.one(VERSION.name, parse)
 }
 
-/// The name under which a send is listed. With a `version` that is `name`. Otherwise `name` may also be the text that
-/// names a send, but it must not fit both: the repetition of a change would hit the other one.
+/// The name under which a job is listed. With a `version` that is `name`. Otherwise `name` may also be the text that
+/// names a job, but it must not fit both: the repetition of a change would hit the other one.
 pub(super) async fn changed_name(
     node: &Node,
     name: String,
     version: Option<u64>,
 ) -> Result<String, Fault> {
-    let Ok(send) = node.sends().get(&name).await else { return Ok(name) };
-    if version.is_some() && send.name != name {
-        let message = format!("no send is listed as {name}, but one as {}", send.name);
+    let Ok(job) = node.sends().get(&name).await else { return Ok(name) };
+    if version.is_some() && job.name != name {
+        let message = format!("no send is listed as {name}, but one as {}", job.name);
         return Err(Fault::new(FaultCode::NotFound, message));
     } else if version.is_some() {
         return Ok(name);
     }
     let text = name.replace('%', "%25").replace('/', "%2F");
-    if send.name != text && node.sends().get(&text).await.is_ok_and(|other| other.name == text) {
+    if job.name != text && node.sends().get(&text).await.is_ok_and(|other| other.name == text) {
         let message = format!(
             "this name fits two sends: add `--if-version {}` for {name}, or name {text} for the other one",
-            send.version
+            job.version
         );
         return Err(Fault::new(FaultCode::WrongState, message));
     }
-    Ok(send.name)
+    Ok(job.name)
 }

@@ -1,19 +1,17 @@
 //! Lists subscribers, gets paused ones going, and removes or hands over those of former releases.
 
 use axum::http::Method;
+use catga_operator_api::subscribers::{Subscriber, Subscribers, ViewerSubscribers};
 use catga_runtime::{
     FindingCode, HistoryCursor, OwnerlessSubscriber, Pausable, SubscriberState, SubscriberStatus,
 };
 use catga_vocabulary::{Each, Fault, FaultCode};
-use serde::Serialize;
-use serde_json::json;
 
 use super::history::rejection::Rejection;
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
-use crate::schema::json::object;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
     (LIST, |it| Box::pin(list(it))),
@@ -86,88 +84,12 @@ const SKIP: BuiltIn = BuiltIn {
     ..RESUME
 };
 
-/// The subscribers and bridges of a node, and those without an owner.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSubscribers))]
-struct Subscribers {
-    /// Those of this node come first.
-    items: Vec<Subscriber>,
-    /// The name of this node.
-    node: String,
-}
-
-/// A subscriber or a bridge. Its numbers are null unless this node delivers its events.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSubscriber))]
-#[serde(rename_all = "camelCase")]
-struct Subscriber {
-    /// Its name.
-    name: String,
-    /// `cluster` if one node delivers its events, or `node` if each does.
-    each: &'static str,
-    /// `running`, `retrying`, `paused`, `paused-by-operator`, `idle`, or `ownerless` if no node has it.
-    state: &'static str,
-    /// The effects after its cursor.
-    #[cfg_attr(test, schema(required))]
-    behind: Option<u64>,
-    /// The seconds for which its oldest event or row has waited; null if none waits, or if that is unknown.
-    backlog_age_s: Option<u64>,
-    /// The events that it could not process.
-    #[cfg_attr(test, schema(required))]
-    dead_letters: Option<usize>,
-    /// The events that wait behind dead letters.
-    #[cfg_attr(test, schema(required))]
-    waiting: Option<usize>,
-    /// The events that have failed, and are retried while other streams go on.
-    #[cfg_attr(test, schema(required))]
-    deferred: Option<usize>,
-    /// The last error. A viewer does not get it.
-    error: Option<String>,
-    /// The event at which it is paused on this node. A viewer does not get it.
-    paused_at: Option<String>,
-}
-
-/// What a viewer gets of a [`Subscriber`].
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ViewerSubscriber {
-    name: String,
-    each: &'static str,
-    state: &'static str,
-    behind: Option<u64>,
-    backlog_age_s: Option<u64>,
-    dead_letters: Option<usize>,
-    waiting: Option<usize>,
-    deferred: Option<usize>,
-}
-
-impl From<Subscriber> for ViewerSubscriber {
-    fn from(subscriber: Subscriber) -> Self {
-        let Subscriber {
-            name,
-            each,
-            state,
-            behind,
-            backlog_age_s,
-            dead_letters,
-            waiting,
-            deferred,
-            ..
-        } = subscriber;
-        Self { name, each, state, behind, backlog_age_s, dead_letters, waiting, deferred }
-    }
-}
-
 async fn list(request: &mut AdminRequest) -> Answer {
     let ownerless = request.checked()?.node.ownerless_subscribers().await?;
     let mut items: Vec<_> = request.node.subscribers().iter().map(item).collect();
     items.extend(ownerless.into_iter().map(ownerless_item));
-    let node = request.node.name().to_string();
-    if request.is_viewer() {
-        let items: Vec<_> = items.into_iter().map(ViewerSubscriber::from).collect();
-        return found(&object! { "items": items, "node": node });
-    }
-    found(&json!(Subscribers { items, node }))
+    let all = Subscribers { items, node: request.node.name().to_string() };
+    if request.is_viewer() { found(&ViewerSubscribers::from(all)) } else { found(&all) }
 }
 
 fn item(status: &SubscriberStatus) -> Subscriber {
@@ -182,16 +104,17 @@ fn item(status: &SubscriberStatus) -> Subscriber {
     let may_be_uncounted = status.state == SubscriberState::PausedByOperator && status.behind == 0;
     // Only the owner has current numbers.
     let known = |number: usize| status.is_owner.then_some(number);
+    let deferred_error = if status.is_owner { status.deferred_error.as_ref() } else { None };
     Subscriber {
         name: status.name.to_owned(),
         each: each(status.each),
-        state,
+        state: state.to_owned(),
         behind: (status.is_owner && !may_be_uncounted).then_some(status.behind),
         backlog_age_s: status.backlog_age.map(|age| age.as_secs()),
         dead_letters: known(status.dead_letters),
         waiting: known(status.parked),
         deferred: known(status.deferred),
-        error: error.or(status.deferred_error.as_ref().filter(|_| status.is_owner)).cloned(),
+        error: error.or(deferred_error).cloned(),
         paused_at: status.paused_at.map(|event| event.to_string()),
     }
 }
@@ -200,7 +123,7 @@ fn ownerless_item(subscriber: OwnerlessSubscriber) -> Subscriber {
     Subscriber {
         name: subscriber.name,
         each: each(subscriber.each),
-        state: "ownerless",
+        state: "ownerless".to_owned(),
         behind: None,
         backlog_age_s: None,
         dead_letters: Some(subscriber.dead_letters),
@@ -211,8 +134,8 @@ fn ownerless_item(subscriber: OwnerlessSubscriber) -> Subscriber {
     }
 }
 
-fn each(each: Each) -> &'static str {
-    if each == Each::Cluster { "cluster" } else { "node" }
+fn each(each: Each) -> String {
+    String::from(if each == Each::Cluster { "cluster" } else { "node" })
 }
 
 async fn remove(request: &mut AdminRequest) -> Answer {
@@ -230,7 +153,9 @@ async fn resume(request: &mut AdminRequest) -> Answer {
     let name = request.param("subscriber");
     let node = &request.node;
     // Ending a pause on this node needs no leader.
-    let is_stuck = |it: &SubscriberStatus| it.name == name && item(it).state == "paused";
+    let is_stuck = |status: &SubscriberStatus| {
+        status.name == name && matches!(status.state, SubscriberState::Paused { .. })
+    };
     if seen.is_none()
         && (node.pauses().contains(Pausable::Subscriber, &name)
             || !node.subscribers().iter().any(is_stuck))
@@ -240,7 +165,7 @@ async fn resume(request: &mut AdminRequest) -> Answer {
         return done(Ok(()));
     }
     let mut findings = node.health().findings.into_iter();
-    if let Some(held) = findings.find(|it| it.code == FindingCode::JobsHeld.as_str()) {
+    if let Some(held) = findings.find(|finding| finding.code == FindingCode::JobsHeld.as_str()) {
         return Err(Fault::new(FaultCode::WrongState, held.message).into());
     }
     done(match seen {

@@ -1,6 +1,5 @@
 //! Tells the dashboard who has logged in, and to which application.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
@@ -8,15 +7,15 @@ use axum::body::Body;
 use axum::extract::{MatchedPath, Request};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use catga_operator_api::passes::Pass;
+use catga_operator_api::who_am_i::{MemberAddress, WhoAmI};
 use futures_util::FutureExt;
-use serde::Serialize;
 use tower::ServiceExt;
 
 use super::page::{self, DashboardOptions};
 use super::request::{AdminRequest, AdminRoute, Answer, found};
 use super::{UNRESERVED, each};
 use crate::Role;
-use crate::auth::passes::Pass;
 use crate::base::middleware::{Next, from_fn};
 use crate::base::program::program;
 use crate::openapi::document::{BuiltIn, Reply};
@@ -54,7 +53,8 @@ impl About {
             }));
         let is_hidden = |path: &&str| {
             let request = Request::get(path.replace(['{', '}', '*'], "_")).body(Body::empty());
-            let response = request.ok().and_then(|it| probe.clone().oneshot(it).now_or_never());
+            let response =
+                request.ok().and_then(|request| probe.clone().oneshot(request).now_or_never());
             matches!(response, Some(Ok(response)) if response.status() == StatusCode::OK)
         };
         let paths = each(UNRESERVED).into_iter().map(|(operation, _)| operation.path);
@@ -64,53 +64,6 @@ impl About {
         hidden_paths.dedup();
         Arc::new(Self { title: title.to_owned(), options: options.clone(), hidden_paths })
     }
-}
-
-/// The sender of a request, and the node that answers it.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaWhoAmI))]
-#[serde(rename_all = "camelCase")]
-struct WhoAmI {
-    /// The name of the pass, the id of the caller, or `admin-token`.
-    name: String,
-    role: Role,
-    /// The id of the pass, if the request has one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pass_id: Option<String>,
-    /// The end of the pass, if the request has one.
-    #[cfg_attr(test, schema(required, format = DateTime))]
-    expires_at: Option<String>,
-    /// True if the pass was created without a quorum, and works only at this node.
-    is_local: bool,
-    /// The title of the program's routes.
-    application: String,
-    /// The first word of the operator commands.
-    program: &'static str,
-    /// The name of this node.
-    node: String,
-    /// The address of its HTTP server, if it is known.
-    #[cfg_attr(test, schema(required))]
-    endpoint: Option<String>,
-    /// All members, this node included.
-    members: Vec<MemberAddress>,
-    /// False if this node does not serve the page of the dashboard.
-    has_page: bool,
-    /// The operator routes that routes of the program hide.
-    hidden_paths: Vec<String>,
-    /// The setting `dashboard.trace_url`, in which `{trace}` stands for a trace id.
-    #[cfg_attr(test, schema(required))]
-    trace_url: Option<String>,
-    /// The setting `dashboard.links`: the dashboards of other applications and partitions.
-    links: BTreeMap<String, String>,
-}
-
-/// Where a member serves HTTP.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaMemberAddress))]
-struct MemberAddress {
-    name: String,
-    #[cfg_attr(test, schema(required))]
-    endpoint: Option<String>,
 }
 
 async fn show(request: &mut AdminRequest) -> Answer {
@@ -127,11 +80,14 @@ async fn show(request: &mut AdminRequest) -> Answer {
         expires_at: pass.map(|pass| pass.expires_at.to_string()),
         is_local: pass.is_some_and(|pass| pass.is_local),
         application: title.clone(),
-        program: program(),
+        program: program().to_owned(),
         node: node.name().to_string(),
         endpoint: node.endpoint().map(str::to_owned),
         members: members
-            .map(|it| MemberAddress { name: it.name.to_string(), endpoint: it.endpoint })
+            .map(|member| MemberAddress {
+                name: member.name.to_string(),
+                endpoint: member.endpoint,
+            })
             .collect(),
         has_page: options.has_page && !hidden_paths.iter().any(|path| path == page::PATH),
         hidden_paths: hidden_paths.clone(),

@@ -10,18 +10,15 @@
 //! - No response to a viewer contains a key, a payload, a principal, a tag, the name of a step or the text of an error.
 //! - Checking a pass needs no quorum. A recorded pass counts only in the incarnation in which it was created.
 
-mod role;
-
 use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
+use catga_operator_api::passes::{Pass, Role};
 use catga_runtime::{Node, PassRecord, PassRecords};
 use catga_vocabulary::{Fault, Timestamp};
 use parking_lot::Mutex;
-use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-pub use self::role::Role;
 use crate::Problem;
 
 /// The header with the secret. `Authorization` stays free for a proxy.
@@ -31,23 +28,6 @@ const SECRET_BYTES: usize = 32;
 
 /// The longest life of a pass in the memory of a node. Other nodes cannot revoke it.
 const LOCAL_LIFETIME_MAX: Duration = Duration::from_hours(1);
-
-/// A pass, without its secret.
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaPass))]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Pass {
-    /// Identifies the pass, and is no secret.
-    pub(crate) id: String,
-    /// The name under which its changes are logged.
-    pub(crate) name: String,
-    pub(crate) role: Role,
-    #[cfg_attr(test, schema(value_type = String, format = DateTime))]
-    #[serde(serialize_with = "as_text")]
-    pub(crate) expires_at: Timestamp,
-    /// True if it was created without a quorum, and works only at this node.
-    pub(crate) is_local: bool,
-}
 
 /// Why a pass is not admitted.
 #[derive(Debug)]
@@ -78,12 +58,12 @@ impl Passes {
     ) -> Result<(String, Pass), Fault> {
         let (secret, record) = self.generate(name, role, lifetime)?;
         let Err(fault) = self.records.add(&record).await else {
-            return Ok((secret, Pass::new(&record, role, false)));
+            return Ok((secret, pass_of(&record, role, false)));
         };
         tracing::warn!(%fault, "cannot record a pass: it works only at this node, for at most an hour");
         // A new secret, since the first one may still be recorded.
         let (secret, record) = self.generate(name, role, lifetime.min(LOCAL_LIFETIME_MAX))?;
-        let pass = Pass::new(&record, role, true);
+        let pass = pass_of(&record, role, true);
         let mut local = self.local.lock();
         local.sort_by_key(|other| std::cmp::Reverse(other.rank(record.incarnation)));
         local.truncate(PassRecord::COUNT_MAX - 1);
@@ -141,7 +121,7 @@ impl Passes {
         }
         // A later release may have further roles.
         let role = record.role.parse().map_err(|_| PassError::Unknown)?;
-        Ok(Pass::new(record, role, is_local))
+        Ok(pass_of(record, role, is_local))
     }
 
     /// Lists the passes that work at this node, by their expiry.
@@ -167,16 +147,10 @@ impl Passes {
     }
 }
 
-impl Pass {
-    fn new(record: &PassRecord, role: Role, is_local: bool) -> Self {
-        let id = PassRecord::id_of(&record.hash);
-        let expires_at = Timestamp::from_millis(record.expires_ms);
-        Self { id, name: record.name.clone(), role, expires_at, is_local }
-    }
-}
-
-fn as_text<S: serde::Serializer>(time: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(time)
+fn pass_of(record: &PassRecord, role: Role, is_local: bool) -> Pass {
+    let id = PassRecord::id_of(&record.hash);
+    let expires_at = Timestamp::from_millis(record.expires_ms);
+    Pass { id, name: record.name.clone(), role, expires_at, is_local }
 }
 
 impl PassError {

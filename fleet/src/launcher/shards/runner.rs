@@ -36,7 +36,8 @@ impl LocalShards {
 
     /// Fails if the program has run here without shards, which would begin empty journals beside that one.
     pub(super) fn check_parent(&self) -> Result<(), String> {
-        let below = self.parent.read_dir().into_iter().flatten().flatten().map(|it| it.path());
+        let below =
+            self.parent.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
         match below.chain([self.parent.clone()]).find(|dir| is_of_node(dir)) {
             Some(dir) => Err(format!(
                 "{} has a journal, which new shards would not read: make it the DATA_DIR of its node, or set \
@@ -62,7 +63,7 @@ impl LocalShards {
             for node in &mut all {
                 node.shard = Some(self.names[number].clone());
                 node.variables.extend(own.is_none().then(|| ("SHARDS__OWN", number.to_string())));
-                node.variables.extend(secret.clone().map(|it| ("SHARDS__SECRET", it)));
+                node.variables.extend(secret.clone().map(|secret| ("SHARDS__SECRET", secret)));
             }
             clusters.push(Servers::new(all, self.first_port_of(number)));
         }

@@ -50,7 +50,8 @@ pub(super) async fn run(
     layout.tls.iter_mut().for_each(|dir| dir.push(&shard.name));
 
     let is_deployed = [&*given.http.bind, &*given.cluster.members, &*given.cluster.address];
-    let is_deployed = is_deployed.iter().any(|it| it.is_set()) || !section.urls.is_empty();
+    let is_deployed =
+        is_deployed.iter().any(|setting| setting.is_set()) || !section.urls.is_empty();
     if own.is_none() && (is_deployed || given.node.name.is_set() || given.http.port.is_set()) {
         return Err(format!("the settings have a node's name or addresses: {NEEDS_SHARD}").into());
     }

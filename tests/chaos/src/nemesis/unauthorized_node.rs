@@ -1,7 +1,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use catga_fleet::{Server, ServerOptions, Status, free_port};
+use catga_fleet::{Server, ServerOptions, free_port};
 use fastrand::Rng;
 
 use super::{FaultOutcome, drawn, names};
@@ -31,7 +31,7 @@ pub(super) async fn inject(cluster: &Cluster, rng: &mut Rng) -> Result<FaultOutc
     server.spawn()?;
     let began = Instant::now();
     while began.elapsed() < lasts {
-        if let Some(status) = Status::of(cluster.addresses()[asked]).await
+        if let Some(status) = catga_cli::read_status(cluster.addresses()[asked]).await
             && status.members.iter().any(|member| member.id == NAME)
         {
             cluster

@@ -13,6 +13,8 @@ use catga::axum::http::StatusCode;
 use catga::axum::routing::{get, post};
 use catga::axum::{self, Router};
 use catga::prelude::*;
+use catga_operator_api::dead_letters::DeadLetter;
+use catga_operator_api::jobs::Job;
 use serde_json::json;
 
 use crate::saga_commands::billing::{Bill, Billing, Served};
@@ -162,11 +164,23 @@ async fn causes_are_counted_beyond_a_page() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
+/// A dead letter as a newer release lists it: with a kind and a field that the command line does not know.
+fn listed(id: &str, version: u64) -> serde_json::Value {
+    let mut letter = json!(DeadLetter {
+        id: Some(id.to_owned()),
+        kind: "novel".to_owned(),
+        attempts: 1,
+        version: Some(version),
+        ..DeadLetter::default()
+    });
+    letter["addedLater"] = json!(true);
+    letter
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retried_event_that_another_operator_discards_is_not_counted_as_delivered()
 -> Result<(), Box<dyn Error>> {
-    let letter =
-        json!({ "id": "subscriber:mail:1-0-1.0", "attempts": 1, "version": 1, "held": false });
+    let letter = listed("subscriber:mail:1-0-1.0", 1);
     let node = Router::new()
         .route("/cluster/letters", get(json!({ "items": [letter] }).to_string()))
         .route("/cluster/letters/-/retry", post(StatusCode::ACCEPTED))
@@ -188,9 +202,10 @@ fn a_send_is_changed_only_as_it_was_listed_and_its_retry_may_be_postponed()
     let listener = TcpListener::bind(("127.0.0.1", 0))?;
     let at = listener.local_addr()?.to_string();
     std::thread::spawn(move || {
-        let letter = json!({ "id": "send:bill/1", "attempts": 1, "version": 7, "held": false });
+        let letter = listed("send:bill/1", 7);
         // The send is not due at first, as when a rate limit has postponed it. Then it is gone.
-        let mut postponed = Some(json!({ "name": "bill/1", "version": 5 }));
+        let mut postponed =
+            Some(json!(Job { name: "bill/1".to_owned(), version: 5, ..Job::default() }));
         for mut stream in listener.incoming().map_while(Result::ok) {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head = Vec::from_iter(lines.take_while(|line| !line.is_empty())).concat();
