@@ -4,12 +4,12 @@
 
 #![warn(clippy::too_many_lines)]
 
-mod call_error;
+mod call;
 mod cookie;
 mod exchange;
 mod live;
-mod reading;
-mod refused_retry;
+mod read;
+mod respond;
 mod saga;
 mod stream_check;
 
@@ -29,11 +29,11 @@ use catga_vocabulary::{
     CatchPanic, CurrentCall, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects,
 };
 
-use self::call_error::CallError;
+use self::call::if_recorded;
 pub(crate) use self::cookie::call_with_cookie;
 use self::exchange::Exchange;
 pub(crate) use self::exchange::{Exchanges, Typed};
-use self::refused_retry::if_recorded;
+use self::respond::CallError;
 pub(crate) use self::stream_check::{ReplyCheck, StreamCheck};
 use crate::auth::access::{AdmittedClient, CallerFields, Guard};
 use crate::auth::principal::PrincipalReader;
