@@ -2,19 +2,17 @@
 
 mod conventions;
 pub(crate) mod own_routes;
-pub(crate) mod pending;
-mod request_info;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request};
-use axum::http::{Method, StatusCode};
-use axum::response::Response;
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
 use catga_monitor::{FailedRequest, Monitor};
 use catga_runtime::Node;
-use catga_vocabulary::SideEffects;
+use catga_vocabulary::{Context, MessageId, SideEffects};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -22,18 +20,25 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
 use self::conventions::ServerDurations;
-use self::pending::PendingRequest;
-pub(crate) use self::request_info::RequestInfo;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::base::middleware::Next;
-use crate::base::trace::{RequestTrace, new_trace};
-use crate::request::call_headers::CallHeaders;
+use crate::base::trace::{RequestTrace, new_trace, trace_in};
+use crate::request::call_headers::{CallHeaders, correlation};
 use crate::response::problem::{FAULT_TEXTS, Problem};
 use crate::response::reply::{POSITION, is_private, keep_private, set_position};
 use crate::response::side_effects;
 
 /// The target of the log line of each request, so that a filter can exclude it.
 const ACCESS: &str = "catga_http::access";
+
+/// The status that proxies log for a caller who has left.
+const CALLER_LEFT: u16 = 499;
+
+/// If a caller leaves after waiting this long, the request counts as a failure of the route. It is below the common timeout of 5 s.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+/// A call may time out this much before its deadline, since each hop rounds the remaining time down.
+const ROUNDING: Duration = Duration::from_millis(10);
 
 /// Measures and logs requests.
 #[derive(Clone)]
@@ -198,6 +203,76 @@ impl RouteMetrics {
         let at_ms = monitor.node().host().wall_ms();
         let route = format!("{} {}", self.labels.method, self.labels.route);
         monitor.note_failure(&route, FailedRequest { code, text, at_ms, took, trace });
+    }
+}
+
+/// The ids of a request for the access log, and how long its caller waits.
+#[derive(Clone, Default)]
+pub(crate) struct RequestInfo {
+    pub(crate) trace: Option<u128>,
+    pub(crate) message: Option<MessageId>,
+    pub(crate) correlation: Option<Arc<str>>,
+    /// The deadline that the caller has set by `Prefer: wait`.
+    pub(crate) wait: Option<Duration>,
+}
+
+impl RequestInfo {
+    pub(crate) fn of_call(context: &Context) -> Self {
+        Self {
+            trace: context.trace.map(|trace| trace.trace_id),
+            message: None,
+            correlation: context.correlation.clone(),
+            wait: context.deadline,
+        }
+    }
+
+    /// Reads only the ids.
+    pub(crate) fn of_headers(headers: &HeaderMap) -> Self {
+        let mut info = Self { trace: trace_in(headers), ..Self::default() };
+        if tracing::enabled!(target: ACCESS, tracing::Level::INFO) {
+            let mut values = headers.get_all("x-correlation-id").iter();
+            info.correlation = values.find_map(|value| correlation(value.as_bytes()));
+        }
+        info
+    }
+
+    /// True if the response only ends a short wait of the caller. With `Prefer: wait=0.001`, a healthy route times out.
+    fn ends_short_wait(&self, status: StatusCode, took: Duration) -> bool {
+        matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT)
+            && self.wait.is_some_and(|wait| wait < PATIENCE && took + ROUNDING >= wait)
+    }
+}
+
+/// Records a request that is dropped before [`Self::answered`]: its caller has left, or its route has panicked.
+pub(crate) struct PendingRequest<'a> {
+    pub(crate) metrics: &'a (dyn Fn() -> RouteMetrics + Sync),
+    pub(crate) info: &'a RequestInfo,
+    pub(crate) started: Duration,
+    /// Since when the route owes a response. None if it waits by design, or may be waiting for the caller.
+    pub(crate) owed_since: Option<Duration>,
+}
+
+impl PendingRequest<'_> {
+    pub(crate) fn answered(self) {
+        let _ = std::mem::ManuallyDrop::new(self);
+    }
+}
+
+impl Drop for PendingRequest<'_> {
+    #[cold]
+    fn drop(&mut self) {
+        let metrics = (self.metrics)();
+        let has_panicked = std::thread::panicking();
+        let status = match StatusCode::from_u16(CALLER_LEFT) {
+            Ok(left) if !has_panicked => left,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        let mut response = status.into_response();
+        metrics.record(&mut response, self.started, self.info);
+        let now = metrics.observer.node.host().now();
+        if !has_panicked && self.owed_since.is_some_and(|since| now >= since + PATIENCE) {
+            metrics.note_failure(&response, now.saturating_sub(self.started), None);
+        }
     }
 }
 

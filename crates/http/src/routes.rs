@@ -52,7 +52,7 @@ use crate::admin::Aggregates;
 use crate::auth::access::Audience;
 use crate::auth::principal::PrincipalReader;
 use crate::openapi::operation::Operation;
-use crate::routes::endpoint::Exchanges;
+use crate::routes::endpoint::exchange::Exchanges;
 use crate::{ReplySchema, Routable, Route, ShardAccess};
 
 /// The HTTP interface of a service: which message is served at which path.

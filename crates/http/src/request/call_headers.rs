@@ -36,6 +36,8 @@ pub(crate) struct CallHeaders {
     pub(crate) is_encoded: bool,
     /// True if there is a precondition that must not be ignored.
     pub(crate) is_conditional: bool,
+    /// True if the request has no principal, and the program does not trust its client. Set at the admission.
+    pub(crate) is_guest: bool,
     /// True once a `wait` preference was read.
     has_wait: bool,
     prefers_async: bool,
@@ -93,8 +95,8 @@ impl CallHeaders {
         self.context.principal.as_deref().is_some_and(|principal| !principal.is_empty())
     }
 
-    /// Marks the request of a guest. `key_owner` separates its idempotency key from those of the program.
-    pub(crate) fn set_guest(&mut self, key_owner: &str) {
+    /// Separates the idempotency key of a guest from those of the program.
+    pub(crate) fn set_key_owner(&mut self, key_owner: &str) {
         self.context.key_owner = Some(key_owner.into());
         self.has_context = true;
     }
@@ -118,7 +120,7 @@ impl CallHeaders {
 
     /// Sets how long the key is remembered, if there is one.
     pub(crate) fn set_key_retention(&mut self, time: Option<Duration>) {
-        self.context.key_retention = time.filter(|_| self.context.key.is_some());
+        self.context.key_retention = self.context.key.as_ref().and(time);
     }
 
     /// Applies `respond-async`, which only sagas support.

@@ -22,8 +22,6 @@ use crate::request::message::json_with_params::is_same;
 /// The parts of a request from which its command is read.
 pub(crate) struct Sent<'r> {
     pub(crate) path: Option<&'r RawPathParams>,
-    /// Empty if the route takes no fields from the query string.
-    pub(crate) query: &'r str,
     pub(crate) if_match: &'r [u8],
     pub(crate) body: &'r [u8],
 }
@@ -34,15 +32,11 @@ impl Sent<'_> {
         let has_password = command.write_json(&mut io::sink())?.has_password;
         let body = without_mark(self.body);
         let body: &[u8] = if body.is_empty() { b"{}" } else { body };
-        let mut query: Vec<_> = form_urlencoded::parse(self.query.as_bytes()).collect();
-        // The sort is stable, since the items of a list have the same name.
-        query.sort_by(|(name, _), (other, _)| name.cmp(other));
         let path = || self.path.into_iter().flat_map(RawPathParams::iter);
 
         let mut hash = if has_password {
             let read: Value = serde_json::from_slice(&command.to_json()).ok()?;
-            let mut params = path().chain(query.iter().map(|(name, text)| (&**name, &**text)));
-            if !params.all(|(name, text)| is_same(&read[name], text)) {
+            if !path().all(|(name, text)| is_same(&read[name], text)) {
                 return None;
             }
             let blank = without_passwords(&serde_json::from_slice(body).ok()?, &read)?;
@@ -53,8 +47,7 @@ impl Sent<'_> {
 
         // A client does not know the names of the parameters in the path, so a release may change them.
         let in_path = path().map(|(_name, text)| text.as_bytes());
-        let in_query = query.iter().flat_map(|(name, text)| [name.as_bytes(), text.as_bytes()]);
-        for part in [self.if_match].into_iter().chain(in_path).chain(in_query) {
+        for part in [self.if_match].into_iter().chain(in_path) {
             hash = xxh3_64_with_seed(part, hash);
         }
         Some(SentRequest { hash, has_password })

@@ -35,7 +35,10 @@ use crate::openapi::operation::{Handler, Operation};
 use crate::openapi::route_path::{path_conflicts, path_faults};
 use crate::response::saga_accepted::answer_path;
 use crate::response::{reconnect, side_effects};
-use crate::routes::endpoint::{Endpoint, call_with_cookie};
+use crate::routes::endpoint::Endpoint;
+use crate::routes::endpoint::cookie::CookieRoute;
+use crate::routes::endpoint::live::LiveRoute;
+use crate::routes::endpoint::saga::AnswerRoute;
 use crate::routes::streams::StreamLimiter;
 use crate::{RoutesError, admin};
 
@@ -319,24 +322,24 @@ impl Assembly {
         for ErasedRoute { operation, exchanges } in routes {
             let endpoint = Arc::new(Endpoint::new(&operation, exchanges, self));
             if let Some(path) = &operation.answer_path {
-                let answer =
-                    self.drain_gate().before(Arc::clone(&endpoint), |endpoint, request| {
-                        Box::pin(async move { endpoint.get_answer(request.into_parts().0).await })
-                    });
+                let route = Arc::new(AnswerRoute::new(Arc::clone(&endpoint), &operation, path));
+                let answer = self
+                    .drain_gate()
+                    .before(route, |route, request| Box::pin(route.serve(request.into_parts().0)));
                 answers = answers.route(path, answer.on(&Method::GET));
             }
             let gate = self.drain_gate();
             let call = if operation.is_live {
-                gate.before(endpoint, |endpoint, request| Box::pin(endpoint.call_live(request)))
-            } else if operation.policy.cookie.is_some() {
-                gate.before(endpoint, |endpoint, request| {
-                    Box::pin(call_with_cookie(endpoint, request))
-                })
+                let route = Arc::new(LiveRoute { endpoint, streams: self.streams() });
+                gate.before(route, |route, request| Box::pin(route.serve(request)))
+            } else if let Some(change) = operation.policy.cookie.clone() {
+                let route = Arc::new(CookieRoute { endpoint, change });
+                gate.before(route, |route, request| Box::pin(route.serve(request)))
             } else {
                 gate.before(endpoint, |endpoint, request| {
                     // Allocated first, so that the large future is built in place.
                     let place = Box::new_uninit();
-                    let call = Box::write(place, async move { endpoint.call(request).await });
+                    let call = Box::write(place, async move { endpoint.serve(request).await });
                     Box::into_pin(call)
                 })
             };

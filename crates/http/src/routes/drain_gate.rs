@@ -13,7 +13,6 @@ use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 use tower::{Service, service_fn};
 
-use super::endpoint::Endpoint;
 use crate::base::drain::DrainState;
 use crate::base::handler::{Handler, Responding};
 use crate::base::trace::trace_of;
@@ -44,13 +43,13 @@ impl DrainGate {
     }
 
     /// The same for one handler, without the three allocations of a layer.
-    pub(crate) fn before(
+    pub(crate) fn before<R: Send + Sync + 'static>(
         self,
-        endpoint: Arc<Endpoint>,
-        respond: fn(Arc<Endpoint>, Request) -> Responding,
+        route: Arc<R>,
+        respond: fn(Arc<R>, Request) -> Responding,
     ) -> Handler {
         Handler::new(move |request| match self.rejection(&request) {
-            None => respond(Arc::clone(&endpoint), request),
+            None => respond(Arc::clone(&route), request),
             Some(response) => Box::pin(ready(response)),
         })
     }

@@ -33,7 +33,8 @@ use crate::response::page::Cursors;
 use crate::response::reply::{json_bytes, keep_private, set_position};
 use crate::response::sse;
 use crate::routes::Assembly;
-use crate::routes::endpoint::StreamCheck;
+use crate::routes::endpoint::Endpoint;
+use crate::routes::endpoint::stream_check::check_reader;
 use crate::routes::streams::StreamLimiter;
 use crate::{Page, Problem};
 
@@ -46,7 +47,8 @@ pub(crate) struct EventRoute {
     streams: Arc<StreamLimiter>,
     writers: EventWriters,
     key: KeyShape,
-    check: Option<Box<dyn StreamCheck>>,
+    /// The query that admits readers.
+    check: Option<Endpoint>,
     is_for_any_tenant: bool,
     has_optional_caller: bool,
 }
@@ -77,7 +79,7 @@ impl EventRoute {
         path: &str,
         policy: &Policy,
         (writers, key): (EventWriters, KeyShape),
-        check: Option<Box<dyn StreamCheck>>,
+        check: Option<Endpoint>,
         assembly: &Assembly,
     ) -> Arc<Self> {
         let guard = Guard::of_route(&assembly.access, path, policy);
@@ -210,7 +212,8 @@ impl AdmittedRequest {
             context.principal = principal.read(&request.headers);
         }
         let behind = upto.map(|upto| route.node().views_behind(upto.offset)).unwrap_or_default();
-        let mut checking = check.check(request, admitted, context, *trace);
+        let mut checking: BoxFuture<'_, _> =
+            Box::pin(check_reader(check, request.clone(), admitted, context, *trace));
         if self.level == Some(ReadLevel::Local) {
             checking = Box::pin(read_locally(checking));
         }

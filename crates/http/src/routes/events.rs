@@ -7,17 +7,15 @@ use utoipa::ToSchema;
 
 use super::policy_faults::policy_faults;
 use super::route::reply_source;
-use super::{Assembly, Routes};
+use super::{Assembly, ErasedRoute, Routes};
 use crate::auth::access::{Access, Policy};
 use crate::base::handler::Handler;
 use crate::openapi::document::EventsDescription;
 use crate::openapi::operation::Operation;
 use crate::openapi::route_path::{has_shape, path_faults, path_params};
-use crate::routes::endpoint::{Endpoint, ReplyCheck, StreamCheck};
+use crate::routes::endpoint::Endpoint;
 use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
 use crate::{ReplySchema, Routable, Route};
-
-type MakeCheck = Box<dyn FnOnce(&Operation, &Assembly) -> Box<dyn StreamCheck> + Send + Sync>;
 
 pub(crate) struct EventsOperation {
     pub(crate) path: String,
@@ -26,7 +24,7 @@ pub(crate) struct EventsOperation {
     writers: EventWriters,
     key: Result<KeyShape, String>,
     /// The query that admits readers.
-    check: Option<(Operation, MakeCheck)>,
+    check: Option<ErasedRoute>,
 }
 
 impl Routes {
@@ -82,12 +80,10 @@ impl Routes {
         admits: fn(&Q::Reply) -> bool,
     ) -> Self {
         let reply = reply_source(&query);
-        let Route { options, typed } = query.into();
-        let make: MakeCheck = Box::new(move |query, assembly| {
-            let endpoint = Endpoint::new(query, Box::new(typed), assembly);
-            Box::new(ReplyCheck::<Q> { endpoint, admits })
-        });
-        let check = Some((Operation::of::<Q>(path, &options, reply), make));
+        let Route { options, mut typed } = query.into();
+        typed.admits_reader = Some(admits);
+        let operation = Operation::of::<Q>(path, &options, reply);
+        let check = Some(ErasedRoute { operation, exchanges: Box::new(typed) });
         self.events.push(EventsOperation {
             policy: options.policy,
             check,
@@ -125,11 +121,11 @@ impl EventsOperation {
 
     /// The query that admits readers.
     pub(crate) fn query(&self) -> Option<&Operation> {
-        self.check.as_ref().map(|(query, _)| query)
+        self.check.as_ref().map(|query| &query.operation)
     }
 
     pub(super) fn query_mut(&mut self) -> Option<&mut Operation> {
-        self.check.as_mut().map(|(query, _)| query)
+        self.check.as_mut().map(|query| &mut query.operation)
     }
 
     /// Adds the errors of this route to `faults`. `taken` are the paths of the other `GET` routes.
@@ -150,7 +146,7 @@ impl EventsOperation {
         } else if let Err(why) = &self.key {
             faults.push(format!("GET {path}: {why}"));
         }
-        let Some((query, _)) = &self.check else {
+        let Some(query) = self.query() else {
             faults.extend(path_faults(path));
             if (access.knows_callers || node.has_layers()) && !self.policy.is_open {
                 faults.push(format!(
@@ -174,7 +170,8 @@ impl EventsOperation {
     }
 
     pub(super) fn mount(self, assembly: &Assembly) -> MethodRouter {
-        let check = self.check.map(|(query, make)| make(&query, assembly));
+        let check =
+            self.check.map(|query| Endpoint::new(&query.operation, query.exchanges, assembly));
         let key = self.key.expect("the routes were checked");
         let route = EventRoute::new(&self.path, &self.policy, (self.writers, key), check, assembly);
         Handler::new(move |request| Box::pin(route.clone().call(request.into_parts().0)))

@@ -21,7 +21,7 @@ use utoipa::{PartialSchema, ToSchema};
 use crate::auth::access::Access;
 use crate::openapi::job_name::JobName;
 use crate::openapi::operation::{Operation, RouteOptions};
-use crate::routes::endpoint::Typed;
+use crate::routes::endpoint::exchange::Typed;
 use crate::schema::type_schema::bare_name;
 use crate::{JobStatus, Route};
 

@@ -6,7 +6,7 @@ use catga_vocabulary::{Command, Query};
 
 use crate::auth::session_cookie::CookieChange;
 use crate::openapi::operation::RouteOptions;
-use crate::routes::endpoint::Typed;
+use crate::routes::endpoint::exchange::Typed;
 use crate::schema::reply_schema::SchemaSource;
 use crate::{Rate, ReplySchema, SessionCookie};
 

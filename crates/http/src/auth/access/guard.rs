@@ -75,7 +75,7 @@ impl AdmittedClient {
         match self {
             Self::Caller(caller, _) => caller.write_to(call.context_mut()),
             Self::Anonymous if access.callers.is_some() => {
-                call.set_guest(GUEST);
+                call.set_key_owner(GUEST);
                 call.require_long_key();
             }
             Self::Anonymous | Self::Operator => {}

@@ -12,30 +12,37 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use catga_vocabulary::Fault;
 
-use super::{CallError, Endpoint};
+use super::Endpoint;
 use crate::SecretToken;
+use crate::auth::session_cookie::CookieChange;
 
 /// The extension of a request that has the token for its command.
 #[derive(Clone)]
-struct NewToken(Result<SecretToken, Fault>);
+pub(super) struct NewToken(pub(super) Result<SecretToken, Fault>);
 
-pub(crate) async fn call_with_cookie(endpoint: Arc<Endpoint>, request: Request) -> Response {
-    let (mut parts, body) = request.into_parts();
-    let lines = prepare_cookie(&endpoint, &mut parts);
-    let mut response = endpoint.call(Request::from_parts(parts, body)).await;
-    if response.status().is_success() {
-        let headers = response.headers_mut();
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        for line in lines {
-            headers.append(SET_COOKIE, line);
+pub(crate) struct CookieRoute {
+    pub(crate) endpoint: Arc<Endpoint>,
+    pub(crate) change: CookieChange,
+}
+
+impl CookieRoute {
+    pub(crate) async fn serve(self: Arc<Self>, request: Request) -> Response {
+        let (mut parts, body) = request.into_parts();
+        let lines = prepare_cookie(&self.change, &mut parts);
+        let mut response = self.endpoint.serve(Request::from_parts(parts, body)).await;
+        if response.status().is_success() {
+            let headers = response.headers_mut();
+            headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+            for line in lines {
+                headers.append(SET_COOKIE, line);
+            }
         }
+        response
     }
-    response
 }
 
 /// Returns the values of `Set-Cookie` for a successful response.
-fn prepare_cookie(endpoint: &Endpoint, request: &mut Parts) -> Vec<HeaderValue> {
-    let Some(change) = &endpoint.cookie else { return Vec::new() };
+fn prepare_cookie(change: &CookieChange, request: &mut Parts) -> Vec<HeaderValue> {
     if change.token_field.is_none() {
         return change.cookie.clearing();
     }
@@ -45,20 +52,4 @@ fn prepare_cookie(endpoint: &Endpoint, request: &mut Parts) -> Vec<HeaderValue> 
     let lines = token.iter().filter_map(|token| change.cookie.setting(token)).collect();
     request.extensions.insert(NewToken(token));
     lines
-}
-
-/// The field of `sets_cookie` and its value, if the route has that option.
-pub(super) fn new_token<'a>(
-    endpoint: &'a Endpoint,
-    request: &'a Parts,
-) -> Result<Option<(&'a str, &'a str)>, CallError> {
-    let Some(field) = endpoint.cookie.as_ref().and_then(|change| change.token_field.as_deref())
-    else {
-        return Ok(None);
-    };
-    match request.extensions.get() {
-        Some(NewToken(Ok(token))) => Ok(Some((field, token.expose()))),
-        Some(NewToken(Err(fault))) => Err(CallError::Fault(fault.clone())),
-        None => Err(CallError::Fault(Fault::internal("the request has got no new token"))),
-    }
 }

@@ -1,12 +1,17 @@
-//! Holds the message and the answer of one request, so that the endpoint needs to know neither type.
+//! Erases the type of a message. An [`Exchange`] holds the message and the answer of one request, so that no stage
+//! needs to know their types.
+
+use std::io::Write;
 
 use catga_host::BoxFuture;
 use catga_runtime::{CallOptions, Node, RecordedCall, RecordedRequest};
-use catga_vocabulary::{Answer, Command, Failure, Fault, Query, Replied, Request};
+use catga_vocabulary::secret_fields::SecretFields;
+use catga_vocabulary::{Answer, Command, Failure, Fault, FieldFaults, Query, Replied, Request};
 use futures_util::FutureExt;
 
 use crate::request::call_headers::CallHeaders;
-use crate::request::message::draft::{Draft, DraftOf};
+use crate::request::message::draft::{Draft, DraftOf, Source};
+use crate::request::message::watch::Watch;
 use crate::response::problem::Rejected;
 use crate::response::reply::to_json;
 use crate::routes::job_route::JobQuery;
@@ -16,10 +21,8 @@ pub(crate) trait Exchanges: Send + Sync {
     fn begin(&self) -> Box<dyn Exchange + '_>;
 }
 
-/// One message and its answer.
-pub(crate) trait Exchange: Send + Sync {
-    fn draft(&mut self) -> &mut dyn Draft;
-
+/// One message and its answer. As a [`Draft`], it takes the message from the request.
+pub(crate) trait Exchange: Draft + Sync {
     /// Calls the handler of the message that was read, and keeps the answer.
     fn call<'a>(&'a mut self, node: &'a Node, headers: &'a mut CallHeaders) -> Calling<'a>;
 
@@ -42,6 +45,9 @@ pub(crate) trait Exchange: Send + Sync {
 
     /// True if the handler has found another version than the expected one.
     fn is_changed(&self) -> bool;
+
+    /// True if the reply lets its caller read the events of a stream.
+    fn admits_reader(&self) -> bool;
 }
 
 type Calling<'a> = BoxFuture<'a, Replied<(), Rejected>>;
@@ -62,6 +68,8 @@ pub(crate) struct Typed<M: Request> {
     pub(crate) location: Option<Location<M::Reply>>,
     pub(crate) version: Option<fn(&M::Reply) -> u64>,
     pub(crate) is_changed: Option<fn(&M::Error) -> bool>,
+    /// Set for the query of `events_where`.
+    pub(crate) admits_reader: Option<fn(&M::Reply) -> bool>,
 }
 
 struct ExchangeOf<'t, M: Request> {
@@ -82,6 +90,7 @@ impl<M: Command> Typed<M> {
             location: None,
             version: None,
             is_changed: None,
+            admits_reader: None,
         }
     }
 }
@@ -101,6 +110,7 @@ impl<M: Query> Typed<M> {
             location: None,
             version: None,
             is_changed: None,
+            admits_reader: None,
         }
     }
 }
@@ -138,11 +148,21 @@ impl<M: Request> ExchangeOf<'_, M> {
     }
 }
 
-impl<M: Request> Exchange for ExchangeOf<'_, M> {
-    fn draft(&mut self) -> &mut dyn Draft {
-        &mut self.draft
+impl<M: Request> Draft for ExchangeOf<'_, M> {
+    fn decode(&mut self, source: Source<'_, '_>, watch: &Watch<'_>) -> serde_json::Result<()> {
+        self.draft.decode(source, watch)
     }
 
+    fn check(&self, faults: &mut FieldFaults) {
+        self.draft.check(faults);
+    }
+
+    fn write_json(&self, out: &mut dyn Write) -> Option<SecretFields> {
+        self.draft.write_json(out)
+    }
+}
+
+impl<M: Request> Exchange for ExchangeOf<'_, M> {
     fn call<'a>(&'a mut self, node: &'a Node, headers: &'a mut CallHeaders) -> Calling<'a> {
         let call = self.typed.call;
         call(self, node, headers)
@@ -176,6 +196,10 @@ impl<M: Request> Exchange for ExchangeOf<'_, M> {
 
     fn is_changed(&self) -> bool {
         matches!((self.typed.is_changed, &self.error), (Some(is_changed), Some(error)) if is_changed(error))
+    }
+
+    fn admits_reader(&self) -> bool {
+        self.typed.admits_reader.is_some_and(|admits| admits(self.reply()))
     }
 }
 
@@ -213,7 +237,11 @@ fn ask<'a, M: Query>(
     node: &'a Node,
     headers: &'a mut CallHeaders,
 ) -> Calling<'a> {
-    let mut call = node.ask(exchange.draft.take()).level(headers.level.unwrap_or(M::LEVEL));
+    let mut call = node.ask(exchange.draft.take());
+    // The query of a stream names no level, so that `read_locally` applies to it.
+    if exchange.typed.admits_reader.is_none() {
+        call = call.level(headers.level.unwrap_or(M::LEVEL));
+    }
     match headers.take_context() {
         Some(context) if headers.is_complete => call = call.context(context),
         Some(context) => *call.context_mut() = context,

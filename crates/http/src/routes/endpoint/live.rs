@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
 use axum::response::Response;
 use catga_host::timeout;
-use catga_vocabulary::{CatchPanic, Context, Fault, FaultCode, Position, ReadLevel};
+use catga_vocabulary::{CatchPanic, Context, Position, ReadLevel};
 use futures_util::stream::unfold;
 
 use super::{CallError, Endpoint};
@@ -19,13 +19,18 @@ use crate::request::detached::detached;
 use crate::request::preconditions;
 use crate::response::etag::EntityTag;
 use crate::response::sse;
-use crate::routes::streams::Changes;
+use crate::routes::streams::{Changes, StreamLimiter};
 
 /// After each run, a query pauses for this multiple of its run time, so that slow queries cannot starve other
 /// requests.
 const PAUSE_FACTOR: u32 = 9;
 
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+pub(crate) struct LiveRoute {
+    pub(crate) endpoint: Arc<Endpoint>,
+    pub(crate) streams: Arc<StreamLimiter>,
+}
 
 /// A query of one request that can be asked repeatedly.
 struct LiveQuery {
@@ -46,35 +51,36 @@ struct Reply {
     position: Position,
 }
 
-impl Endpoint {
-    pub(crate) async fn call_live(self: Arc<Self>, request: Request) -> Response {
+impl LiveRoute {
+    pub(crate) async fn serve(self: Arc<Self>, request: Request) -> Response {
+        let Endpoint { responder, metrics, .. } = &*self.endpoint;
         let is_stream = request.method() == Method::GET && sse::is_preferred(request.headers());
         let mut headers = CallHeaders::read(request.headers(), false);
         let waits = headers.context().deadline.is_some();
         let mut response = if is_stream || waits && request.headers().contains_key(IF_NONE_MATCH) {
-            let started = self.observer.node.host().now();
+            let started = self.endpoint.node().host().now();
             let request = detached(request.into_parts().0);
             let watched = Box::pin(self.watch(request, &mut headers, is_stream));
-            let watched = CatchPanic::new(watched).await.unwrap_or_else(|panic| {
-                Err(CallError::Fault(Fault::new(FaultCode::Panicked, panic)))
-            });
-            self.finish(watched, &headers, None, &self.metrics, started)
+            let watched = CatchPanic::new(watched).await;
+            let watched = watched.unwrap_or_else(|panic| Err(responder.panicked(panic)));
+            responder.finish(watched, &headers, None, metrics, started)
         } else {
-            self.call(request).await
+            self.endpoint.serve(request).await
         };
         response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
         response
     }
 
     async fn watch(
-        self: &Arc<Self>,
+        &self,
         request: Parts,
         headers: &mut CallHeaders,
         is_stream: bool,
     ) -> Result<Response, CallError> {
-        let node = &self.observer.node;
-        let streams = self.streams.as_ref().expect("the route is live");
-        let admitted = self.admit(&self.guard, &request, headers).await?;
+        let Endpoint { admitter, responder, .. } = &*self.endpoint;
+        let node = self.endpoint.node();
+        let streams = &self.streams;
+        let admitted = admitter.admit_client(&request, headers).await?;
         let last: Option<Position> = sse::last_id(&request.headers).unwrap_or_else(|invalid| {
             headers.invalid.push(invalid);
             None
@@ -82,7 +88,7 @@ impl Endpoint {
         if !headers.invalid.is_empty() {
             return Err(CallError::Invalid(std::mem::take(&mut headers.invalid)));
         }
-        let mut open = streams.open(&self.guard, &admitted, &request)?;
+        let mut open = streams.open(&admitter.guard, &admitted, &request)?;
         let mut context = headers.context().clone();
         let is_current = |seen: &Position| seen.incarnation == node.position().incarnation;
         let is_reset = last.is_some_and(|last| !is_current(&last));
@@ -95,8 +101,8 @@ impl Endpoint {
         }
         let wait = context.deadline.take().unwrap_or_default();
         // Only the first run takes a slot. The limit of streams covers the wait and the later runs.
-        let slot = self.guard.take_slot(admitted.caller(), &request).await?;
-        let endpoint = Arc::clone(self);
+        let slot = admitter.guard.take_slot(admitted.caller(), &request).await?;
+        let endpoint = Arc::clone(&self.endpoint);
         let changes = streams.changes.subscribe(context.tenant.clone());
         let level = headers.level;
         let took = Duration::ZERO;
@@ -109,18 +115,15 @@ impl Endpoint {
             return Ok(open.respond(&first, Box::pin(events)));
         }
         if !reply.tag.is_known_to(&query.request.headers) {
-            return Ok(slot.send(self.query_response(
-                reply.json.into(),
-                reply.tag,
-                &query.request,
-            )));
+            let response = responder.query_response(reply.json.into(), reply.tag, &query.request);
+            return Ok(slot.send(response));
         }
         drop(slot);
         let changed = timeout(&**node.host(), wait, Box::pin(query.changed_from(reply.tag)));
         if let Some(Ok(changed)) = open.unless_ended(changed).await {
             reply = changed?;
         }
-        Ok(self.query_response(open.until_sent(reply.json), reply.tag, &query.request))
+        Ok(responder.query_response(open.until_sent(reply.json), reply.tag, &query.request))
     }
 }
 
@@ -131,10 +134,11 @@ async fn next_event(state: StreamState) -> Option<(String, StreamState)> {
     Some(match query.changed_from(tag).await {
         Ok(reply) => (reply.event(), Some((query, reply.tag))),
         Err(error) => {
+            let responder = &query.endpoint.responder;
             let trace = query.context.trace.map(|trace| trace.trace_id);
-            let trace = trace.unwrap_or_else(|| query.endpoint.observer.new_trace());
-            let problem = query.endpoint.problem(error, false, trace);
-            (query.endpoint.errors.last_event(&problem), None)
+            let trace = trace.unwrap_or_else(|| responder.observer.new_trace());
+            let problem = responder.problem(error, false, trace);
+            (responder.errors.last_event(&problem), None)
         }
     })
 }
@@ -142,21 +146,19 @@ async fn next_event(state: StreamState) -> Option<(String, StreamState)> {
 impl LiveQuery {
     async fn ask(&mut self) -> Result<Reply, CallError> {
         let endpoint = &self.endpoint;
-        let node = &self.endpoint.observer.node;
+        let node = endpoint.node();
         let started = node.host().now();
         // A message is not `Clone`, so it is read again.
         let mut exchange = endpoint.exchanges.begin();
-        let path = endpoint.path_of(&mut self.request).await;
-        let draft = exchange.draft();
-        endpoint.read(draft, &self.request, path.as_ref(), &[], &self.admitted, Vec::new())?;
-        if let Some(principal) = &endpoint.principal {
+        endpoint.reader.read_query(&mut *exchange, &mut self.request, &self.admitted).await?;
+        if let Some(principal) = &endpoint.admitter.principal {
             // Its credential may have ended since the stream began.
             self.context.principal = principal.read(&self.request.headers);
         }
         let mut headers = CallHeaders::of(self.context.clone(), self.level);
         exchange.call(node, &mut headers).await.answer?;
         let position = node.position();
-        let json = endpoint.encode(&*exchange).await.map_err(CallError::Fault)?;
+        let json = endpoint.responder.encode(&*exchange).await?;
         self.context.after = None;
         self.took = node.host().now().saturating_sub(started);
         Ok(Reply { tag: EntityTag::of(&json).with_version(exchange.version()), json, position })
@@ -167,7 +169,7 @@ impl LiveQuery {
         let mut is_idle = false;
         loop {
             let pause = self.took.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX);
-            let host = &**self.endpoint.observer.node.host();
+            let host = &**self.endpoint.node().host();
             host.sleep(pause).await;
             self.changes.next(host, is_idle).await;
             // Boxed, so that a waiting stream does not hold the memory of a call.

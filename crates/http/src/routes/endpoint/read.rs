@@ -1,79 +1,194 @@
-//! Reads the message of a request from its path, its query string or body, and its credential.
+//! The second stage of a request: builds its message from the path, the query string or the body, and the credential.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::HeaderValue;
 use axum::http::header::IF_MATCH;
 use axum::http::request::Parts;
-use catga_runtime::SentRequest;
+use catga_runtime::{Node, SentRequest};
+use catga_vocabulary::Fault;
 
-use super::cookie::new_token;
-use super::{CallError, Endpoint};
-use crate::auth::access::{AccessError, AdmittedClient, CallerFields, FilledField};
+use super::CallError;
+use super::cookie::NewToken;
+use crate::auth::access::{Access, AccessError, AdmittedClient, CallerFields, FilledField};
+use crate::auth::slots::Slot;
 use crate::base::invalid::Invalid;
+use crate::observer::PendingRequest;
 use crate::openapi::job_name::JobName;
-use crate::request::message;
+use crate::openapi::operation::Operation;
+use crate::request::call_headers::CallHeaders;
+use crate::request::fields::Fields;
 use crate::request::message::draft::Draft;
 use crate::request::params::Params;
 use crate::request::params::param_value::Param;
 use crate::request::preconditions::{PreconditionFailed, expected_version};
 use crate::request::sent::Sent;
+use crate::request::{body, coding, message};
+use crate::routes::Assembly;
 
-impl Endpoint {
+pub(super) struct Reader {
+    node: Node,
+    has_body: bool,
+    body_wait: Duration,
+    starts_saga: bool,
+    fields: Arc<Fields>,
+    /// The required fields, if the message is an object of fields.
+    required: Option<Vec<String>>,
+    /// The number of parameters in the route's own path.
+    path_params: usize,
+    ignores_unknown_fields: bool,
+    server_fields: ServerFields,
+    /// Set if the route serves the status of jobs.
+    job: Option<JobName>,
+}
+
+/// The fields of a message that the server fills.
+struct ServerFields {
+    access: Arc<Access>,
+    of_caller: CallerFields,
+    /// Takes the token of a new session cookie.
+    new_token: Option<String>,
+    /// Takes the version of `If-Match`. As a part of the command, the version is compared atomically with the commit
+    /// on any node, and a repeated key gets the recorded answer although the version has changed.
+    version: Option<String>,
+}
+
+/// What reading has found. The message itself is in the draft.
+pub(super) struct Read {
+    pub(super) validity: Result<(), CallError>,
+    /// Identifies a request with an idempotency key, even an invalid one.
+    pub(super) sent: Option<SentRequest>,
+    /// True if a valid request with a key has a field that the command has retired.
+    pub(super) has_retired_field: bool,
+}
+
+impl Reader {
+    pub(super) fn new(operation: &Operation, assembly: &Assembly) -> Self {
+        Self {
+            node: assembly.node.clone(),
+            has_body: operation.has_body,
+            body_wait: assembly.settings.body_wait,
+            starts_saga: operation.answer_path.is_some(),
+            fields: operation.fields.clone(),
+            required: operation.required(),
+            path_params: operation.path_params().len(),
+            ignores_unknown_fields: operation.ignores_unknown_fields,
+            server_fields: ServerFields {
+                access: assembly.access.clone(),
+                of_caller: operation.policy.fields.clone(),
+                new_token: operation.policy.new_token_field().map(str::to_owned),
+                version: operation.version_field.clone(),
+            },
+            job: operation.job.clone(),
+        }
+    }
+
+    /// Waits for the whole body, and decompresses it. A route without a body gets an empty one.
+    pub(super) async fn receive(
+        &self,
+        body: Body,
+        slot: &Slot,
+        parts: &Parts,
+        headers: &CallHeaders,
+        pending: &mut PendingRequest<'_>,
+    ) -> Result<Bytes, CallError> {
+        if !self.has_body {
+            return Ok(Bytes::new());
+        }
+        let node = &self.node;
+        // Neither a slow upload nor the wait for a saga means that the route is slow.
+        pending.owed_since = None;
+        let body = slot.receive(body);
+        let body = body::read(node, &parts.headers, headers.sends_json, body, self.body_wait);
+        let body = body.await.map_err(CallError::Body)?;
+        if !self.starts_saga {
+            pending.owed_since = Some(node.host().now());
+        }
+        if !headers.is_encoded {
+            return Ok(body);
+        }
+        coding::decode(&parts.headers, body, node.limits().command_bytes).map_err(CallError::Coding)
+    }
+
+    /// Reads the message into `draft`, and hashes the request if it has a key.
+    pub(super) async fn read(
+        &self,
+        draft: &mut dyn Draft,
+        parts: &mut Parts,
+        body: Bytes,
+        client: &AdmittedClient,
+        headers: &mut CallHeaders,
+    ) -> Read {
+        let path = self.path_of(parts).await;
+        let path = path.as_ref();
+        let invalid = std::mem::take(&mut headers.invalid);
+        let validity = self.decode(draft, parts, path, &body, client, invalid);
+        if !headers.has_key() {
+            return Read { validity, sent: None, has_retired_field: false };
+        }
+        let if_match = parts.headers.get(IF_MATCH).map(HeaderValue::as_bytes).unwrap_or_default();
+        let sent = Sent { path, if_match, body: &body }.hash(draft);
+        let has_retired_field = validity.is_ok() && self.fields.has_retired(&body);
+        Read { validity, sent, has_retired_field }
+    }
+
+    /// Reads a query without a body. Its headers must have been checked.
+    pub(super) async fn read_query(
+        &self,
+        draft: &mut dyn Draft,
+        parts: &mut Parts,
+        client: &AdmittedClient,
+    ) -> Result<(), CallError> {
+        let path = self.path_of(parts).await;
+        self.decode(draft, parts, path.as_ref(), &[], client, Vec::new())
+    }
+
     /// The parameters of the path; none if the route has none, or if one is not UTF-8.
-    pub(super) async fn path_of(&self, parts: &mut Parts) -> Option<RawPathParams> {
+    async fn path_of(&self, parts: &mut Parts) -> Option<RawPathParams> {
         if self.path_params == 0 {
             return None;
         }
         RawPathParams::from_request_parts(parts, &()).await.ok()
     }
 
-    /// Hashes the request from which `command` was read, or could not be read.
-    pub(super) fn hash_request(
-        &self,
-        command: &dyn Draft,
-        parts: &Parts,
-        path: Option<&RawPathParams>,
-        body: &[u8],
-    ) -> Option<SentRequest> {
-        let query = if self.has_body { None } else { parts.uri.query() };
-        let if_match = parts.headers.get(IF_MATCH).map(HeaderValue::as_bytes).unwrap_or_default();
-        Sent { path, query: query.unwrap_or_default(), if_match, body }.hash(command)
-    }
-
-    /// Reads the message. `invalid` holds the header errors, so that all errors are reported together.
-    pub(super) fn read(
+    /// Builds and checks the message. `invalid` has the errors of the headers, so that all are reported together.
+    fn decode(
         &self,
         draft: &mut dyn Draft,
         parts: &Parts,
         path: Option<&RawPathParams>,
         body: &[u8],
-        admitted: &AdmittedClient,
+        client: &AdmittedClient,
         mut invalid: Vec<Invalid>,
     ) -> Result<(), CallError> {
         if let Some(job) = &self.job {
             return self.read_job_name(job, draft, path, invalid);
         }
-        let filled = self.caller_fields.values(admitted, &self.guard.access)?;
-        let empty = self.caller_fields.empty_for(admitted);
-        let token = self.caller_fields.token(admitted, parts)?;
-        let tokens = [token, new_token(self, parts)?].into_iter().flatten();
+        let ServerFields { access, of_caller, .. } = &self.server_fields;
+        let filled = of_caller.values(client, access)?;
+        let empty = of_caller.empty_for(client);
+        let token = of_caller.token(client, parts)?;
+        let tokens = [token, self.server_fields.new_token(parts)?].into_iter().flatten();
+        let version = self.server_fields.version(parts)?;
+
+        // Most queries have nothing but their path.
         let query = parts.uri.query();
-        let version: Option<FilledField<'_>> = match self.version_field.as_deref() {
-            Some(field) => {
-                expected_version(&parts.headers)?.map(|it| (field, it.to_string().into()))
-            }
-            None => None,
-        };
         let sets_fields = !filled.is_empty()
             || !empty.is_empty()
             || tokens.clone().next().is_some()
             || version.is_some();
-        let has_only_path = body.is_empty() && invalid.is_empty() && !sets_fields;
-        if let (Some(path), None, true) = (path, query, has_only_path)
+        let has_only_path =
+            query.is_none() && body.is_empty() && invalid.is_empty() && !sets_fields;
+        if has_only_path
+            && let Some(path) = path
             && message::from_path(draft, &self.fields, path.iter())
         {
             return Ok(());
         }
+
         if path.is_none() && self.path_params > 0 {
             invalid.push(Invalid::malformed("the path is not UTF-8"));
         }
@@ -102,7 +217,9 @@ impl Endpoint {
             }
             return Err(CallError::Invalid(invalid));
         }
-        if self.checks_spelling
+
+        if self.has_body
+            && !self.ignores_unknown_fields
             && let Some(misspelt) =
                 misspelt.or_else(|| message::misspelt_field(draft, body, &params))
         {
@@ -157,6 +274,24 @@ impl Endpoint {
         };
         params.ignores_unknown_fields = self.ignores_unknown_fields;
         params
+    }
+}
+
+impl ServerFields {
+    /// The field of `sets_cookie` and its value, if the route has that option.
+    fn new_token<'a>(&'a self, request: &'a Parts) -> Result<Option<(&'a str, &'a str)>, Fault> {
+        let Some(field) = self.new_token.as_deref() else { return Ok(None) };
+        match request.extensions.get() {
+            Some(NewToken(Ok(token))) => Ok(Some((field, token.expose()))),
+            Some(NewToken(Err(fault))) => Err(fault.clone()),
+            None => Err(Fault::internal("the request has got no new token")),
+        }
+    }
+
+    /// The field of `if_match` and its value, if the request has a precondition.
+    fn version(&self, request: &Parts) -> Result<Option<FilledField<'_>>, PreconditionFailed> {
+        let Some(field) = self.version.as_deref() else { return Ok(None) };
+        Ok(expected_version(&request.headers)?.map(|version| (field, version.to_string().into())))
     }
 }
 

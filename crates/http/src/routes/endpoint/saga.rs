@@ -3,51 +3,52 @@
 //!
 //! All guests share their keys, so the `Location` of a guest also has the token of its saga.
 
-use axum::http::HeaderValue;
+use std::sync::Arc;
+
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_runtime::RecordedCall;
-use catga_vocabulary::{Answer, CatchPanic, Failure, Fault, FaultCode, Outcome, Report};
+use catga_vocabulary::{CatchPanic, Fault, FaultCode, Report};
 use sha2::{Digest, Sha256};
 
-use super::{AnswerRoute, CallError, Endpoint};
+use super::call::fault_code;
+use super::{Admitter, CallError, Endpoint};
 use crate::auth::slots::Slot;
 use crate::base::invalid::Invalid;
+use crate::observer::RouteMetrics;
+use crate::openapi::operation::Operation;
 use crate::request::call_headers::CallHeaders;
 use crate::request::query_string::not_utf8;
 use crate::response::saga_accepted::accepted;
 
-impl Endpoint {
-    /// Tells the caller of a running saga where to ask for its answer.
-    pub(super) async fn accept_saga(
-        &self,
-        path: &str,
-        report: &Report,
-        headers: &CallHeaders,
-        parts: &Parts,
-    ) -> Result<Response, Fault> {
-        let node = &self.observer.node;
-        let generated = || node.sagas().key_of_call(report.message_id).into();
-        let key = headers.context().key.clone().unwrap_or_else(generated);
-        if !self.is_guest(headers) {
-            return accepted(path, &key, None, parts);
+/// The route at which the callers of a saga fetch its answer.
+pub(crate) struct AnswerRoute {
+    endpoint: Arc<Endpoint>,
+    admitter: Admitter,
+    path: String,
+    metrics: RouteMetrics,
+}
+
+impl AnswerRoute {
+    pub(crate) fn new(endpoint: Arc<Endpoint>, operation: &Operation, path: &str) -> Self {
+        Self {
+            admitter: endpoint.admitter.for_answers(operation),
+            path: path.to_owned(),
+            metrics: endpoint.responder.observer.route(&Method::GET, path, StatusCode::ACCEPTED),
+            endpoint,
         }
-        let saga = node.recorded_call(self.name, &key, headers.context()).await?;
-        accepted(path, &key, Some(saga.token()), parts)
     }
 
-    pub(crate) async fn get_answer(&self, parts: Parts) -> Response {
-        let route = self.saga.as_ref().expect("only a saga has this route");
-        let started = self.observer.node.host().now();
+    pub(crate) async fn serve(self: Arc<Self>, parts: Parts) -> Response {
+        let responder = &self.endpoint.responder;
+        let started = self.endpoint.node().host().now();
         let mut headers = CallHeaders::read(&parts.headers, false);
         let mut report = None;
-        let joined = CatchPanic::new(self.join(route, &parts, &mut headers, &mut report));
-        let joined = joined.await.unwrap_or_else(|panic| {
-            let fault = Fault::new(FaultCode::Panicked, panic);
-            Err(CallError::Fault(fault.with_outcome(Outcome::Unknown)))
-        });
-        let mut response = self.finish(joined, &headers, report, &route.metrics, started);
+        let joined = CatchPanic::new(self.join(&parts, &mut headers, &mut report));
+        let joined = joined.await.unwrap_or_else(|panic| Err(responder.panicked(panic)));
+        let mut response = responder.finish(joined, &headers, report, &self.metrics, started);
         // All principals share the URL.
         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         response
@@ -55,44 +56,40 @@ impl Endpoint {
 
     async fn join(
         &self,
-        AnswerRoute { path, guard, .. }: &AnswerRoute,
         parts: &Parts,
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
     ) -> Result<Response, CallError> {
-        let admitted = self.admit(guard, parts, headers).await?;
-        let mut slot = guard.take_slot(admitted.caller(), parts).await?;
-        let node = &self.observer.node;
+        let endpoint = &*self.endpoint;
+        let (_client, mut slot) = self.admitter.admit(parts, headers).await?;
         let key = read_key(parts, headers).map_err(CallError::Invalid)?;
         // The key of a saga never expires. So if the saga exists now, the call below cannot start a new one.
-        let status = self.find_saga(&key, headers, parts).await.map_err(CallError::Fault)?;
-        let mut exchange = self.exchanges.begin();
+        let saga = self.find_saga(&key, headers, parts).await?;
+        let mut exchange = endpoint.exchanges.begin();
         let mut answer = None;
-        if status.has_answer() || headers.context().deadline.is_some() {
-            exchange
-                .read_input(&status)
-                .map_err(|fault| CallError::Fault(fault.with_outcome(Outcome::Unknown)))?;
+        if saga.has_answer() || headers.context().deadline.is_some() {
+            exchange.read_input(&saga).map_err(CallError::in_doubt)?;
             headers.set_key(&key);
-            if !status.has_answer() {
+            if !saga.has_answer() {
                 // A long poll may wait for minutes, as for a saga that needs a person's approval.
                 slot = Slot::default();
             }
-            let replied = exchange.call(node, headers).await;
+            let replied = exchange.call(endpoint.node(), headers).await;
             *report = replied.report;
             // Only a call that has passed the layers has a report.
             answer = match report.and(fault_code(&replied.answer)) {
                 Some(FaultCode::SagaRunning) => None,
                 // The recorded command belongs to a later run, or this release encodes it with other fields.
-                Some(FaultCode::PayloadMismatch) => exchange.read_answer(&status),
+                Some(FaultCode::PayloadMismatch) => exchange.read_answer(&saga),
                 _ => Some(replied.answer),
             };
         }
         match answer {
-            Some(Ok(())) => Ok(slot.send(self.respond(&*exchange, parts).await?)),
+            Some(Ok(())) => Ok(slot.send(endpoint.responder.reply(&*exchange, parts).await?)),
             Some(Err(failure)) => Err(failure.into()),
             None => {
-                let token = self.is_guest(headers).then(|| status.token());
-                accepted(path, &key, token, parts).map_err(CallError::Fault)
+                let token = headers.is_guest.then(|| saga.token());
+                Ok(accepted(&self.path, &key, token, parts)?)
             }
         }
     }
@@ -104,8 +101,9 @@ impl Endpoint {
         headers: &CallHeaders,
         parts: &Parts,
     ) -> Result<RecordedCall, Fault> {
-        let found = self.observer.node.recorded_call(self.name, key, headers.context()).await;
-        if !self.is_guest(headers) {
+        let name = self.endpoint.dispatcher.name;
+        let found = self.endpoint.node().recorded_call(name, key, headers.context()).await;
+        if !headers.is_guest {
             return found;
         }
         match found {
@@ -113,9 +111,8 @@ impl Endpoint {
             Err(fault) if !is_about_the_key(&fault) => Err(fault),
             _ => {
                 let why = format!(
-                    "no saga `{}` has this key and this token; use the whole `Location`, or repeat the request that \
-                     has begun the saga",
-                    self.name
+                    "no saga `{name}` has this key and this token; use the whole `Location`, or repeat the request that \
+                     has begun the saga"
                 );
                 Err(Fault::new(FaultCode::NotFound, why))
             }
@@ -150,12 +147,8 @@ fn read_key(parts: &Parts, headers: &mut CallHeaders) -> Result<String, Vec<Inva
     if key.is_none() {
         invalid.push(Invalid::field("key", "is required; use the whole `Location` of the saga"));
     }
-    key.filter(|_| invalid.is_empty()).ok_or(invalid)
-}
-
-pub(super) fn fault_code<R, E>(answer: &Answer<R, E>) -> Option<FaultCode> {
-    match answer {
-        Err(Failure::Fault(fault)) => Some(fault.code()),
-        _ => None,
+    match key {
+        Some(key) if invalid.is_empty() => Ok(key),
+        _ => Err(invalid),
     }
 }
