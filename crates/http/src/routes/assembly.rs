@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::HashSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use axum::Router;
@@ -9,10 +10,10 @@ use axum::http::Method;
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 
+use super::callers::grant_claims_fault;
 use super::drain_gate::{DrainGate, close_connections};
-use super::errors::styled;
+use super::errors::{BodyLayer, styled};
 use super::job_route::job_faults;
-use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
 use super::replaced_routes::refuse_retries;
@@ -87,7 +88,7 @@ impl Routes {
         settings.errors = self.errors.style.clone();
         let applied = node.configured_settings().map(|all| settings.streams.apply(&all.http));
         let mut faults = Vec::from_iter(applied.and_then(Result::err).map(|it| it.to_string()));
-        faults.extend(self.grant_claims_fault(settings.operator_grant.as_ref()));
+        faults.extend(grant_claims_fault(&self, settings.operator_grant.as_ref()));
         let has_layers = !self.layers.is_empty();
         let access =
             std::mem::take(&mut self.access).start(&node, &settings, has_layers, &mut faults);
@@ -141,7 +142,7 @@ impl Routes {
         if let Some(last) = faults.iter().rposition(|fault| fault.ends_with(NEEDS_CALLERS)) {
             faults[last].push_str("; add `Routes::callers`");
         }
-        faults.extend(self.exports_fault(node, access));
+        faults.extend(exports::exports_fault(self, node, access));
         faults.extend(self.errors.fault());
         if !access.has_operators() {
             self.events.retain(|events| !events.policy.for_operators);
@@ -214,7 +215,7 @@ impl Assembly {
             of_program.add(router.clone().with_state(node.clone()));
         }
         let shards = routes.shards.take();
-        let error_body = routes.body_layer();
+        let error_body = BodyLayer::of(&routes);
         let mut regular = self.service_routes(routes, documents, &of_program)?;
         access.rates.report_to(node, access.callers.is_some());
         let mut probe = None;
@@ -379,6 +380,23 @@ impl Assembly {
     fn drain_gate(&self) -> DrainGate {
         DrainGate { state: self.settings.drain.clone(), observer: self.observer.clone() }
     }
+}
+
+/// Merges routers of which some come from the program.
+///
+/// # Errors
+/// When two of them serve the same path. axum does not list the paths of a router, so its panic is the only way to
+/// learn that.
+pub(crate) fn merged(routers: Vec<Router>) -> Result<Router, RoutesError> {
+    routers.into_iter().try_fold(Router::new(), |all, router| {
+        catch_unwind(AssertUnwindSafe(|| all.merge(router))).map_err(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            let why = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+            RoutesError(vec![format!(
+                "an axum router of the program conflicts with another route: {why}; change its path, or remove it"
+            )])
+        })
+    })
 }
 
 fn observed(router: Router, observer: &Arc<Observer>) -> Router {

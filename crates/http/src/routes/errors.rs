@@ -1,13 +1,10 @@
-//! The options of routes that concern errors, and the paths to which they apply.
+//! Applies the body and the status that the program has chosen for errors, except at built-in paths.
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
-use axum::http::StatusCode;
 use axum::response::Response;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::{Routes, exports};
 use crate::base::middleware::{Middleware, Next, from_fn_with_state};
@@ -38,67 +35,13 @@ struct Paths {
     unreserved: matchit::Router<()>,
 }
 
-impl Routes {
-    /// Replaces the problem document of each error by the value of `body`, as `application/json`. The status and the
-    /// other headers stay. OpenAPI has the schema of that value.
-    ///
-    /// It covers all errors of your routes, paths without a route, `event: problem` in streams, and each [`Problem`]
-    /// that an axum handler or a layer returns. Built-in routes keep their problem documents. So does the 503 of a node
-    /// that is still starting, since it has no routes yet.
-    ///
-    /// Calls of other applications, and unknown paths below `/cluster` or `/catga`, get problem documents too. An axum
-    /// handler, an extractor or a layer that responds without a `Problem` keeps its own response.
-    ///
-    /// - If clients use streams, put [`Problem::is_retryable`] into the body, since `event: problem` has no status.
-    /// - Your layers see the body, so they can compress it. A `Problem` that a layer returns gets its body after the
-    ///   last layer, and is not compressed.
-    /// - If `body` panics, the node logs an error and sends the problem document.
-    /// - The schema of the body comes from `ToSchema` alone, so the argument of a generic type is described as any
-    ///   value.
-    ///
-    /// ```
-    /// use catga::http::{Problem, Routes};
-    /// use catga::utoipa::{self, ToSchema};
-    ///
-    /// #[derive(serde::Serialize, ToSchema)]
-    /// struct Errors {
-    ///     errors: Vec<String>,
-    /// }
-    ///
-    /// let routes = Routes::new("Blog").error_body(|problem: &Problem| Errors { errors: problem.messages() });
-    /// ```
-    pub fn error_body<B: Serialize + ToSchema>(
-        mut self,
-        body: impl Fn(&Problem) -> B + Send + Sync + 'static,
-    ) -> Self {
-        self.errors.style.body = Some(ErrorBody::new(body));
-        self.errors.schema = Some(TypeSchema::of_written::<B>());
-        self.errors.make_layer = Some(make_layer);
-        self
-    }
-
-    /// Sets the status of a message whose fields are missing, unknown or of the wrong type, or fail its `check`. It is
-    /// 400 by default, and may be 422. Any other status is an error at the start.
-    ///
-    /// A body that is not JSON still gets 400. So do an invalid header, and a rejection of the kind `Invalid`.
-    ///
-    /// ```
-    /// use catga::axum::http::StatusCode;
-    ///
-    /// let routes = catga::Routes::new("Blog").invalid_status(StatusCode::UNPROCESSABLE_ENTITY);
-    /// ```
-    pub fn invalid_status(mut self, status: StatusCode) -> Self {
-        self.errors.style.invalid_status = status;
-        self
-    }
-
-    pub(super) fn body_layer(&self) -> BodyLayer {
-        let chosen = self.errors.make_layer.zip(self.errors.style.body.clone());
-        BodyLayer(chosen.map(|(make_layer, body)| make_layer(self, body)))
-    }
-}
-
 impl ErrorOptions {
+    pub(super) fn set_body(&mut self, body: ErrorBody, schema: TypeSchema) {
+        self.style.body = Some(body);
+        self.schema = Some(schema);
+        self.make_layer = Some(make_layer);
+    }
+
     /// Why the status of invalid fields would mislead clients: they retry after 429, and log in again after 401.
     pub(super) fn fault(&self) -> Option<String> {
         let status = self.style.invalid_status.as_u16();
@@ -117,6 +60,11 @@ impl ErrorOptions {
 }
 
 impl BodyLayer {
+    pub(super) fn of(routes: &Routes) -> Self {
+        let chosen = routes.errors.make_layer.zip(routes.errors.style.body.clone());
+        Self(chosen.map(|(make_layer, body)| make_layer(routes, body)))
+    }
+
     pub(super) fn around(&self, router: Router) -> Router {
         match &self.0 {
             Some(layer) => router.layer(layer.clone()),

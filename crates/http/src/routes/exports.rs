@@ -43,53 +43,24 @@ struct ExportRoute {
     body_wait: Duration,
 }
 
-impl Routes {
-    /// Serves the exports of the node that have no transport, at `POST /catga/call/{name}`.
-    ///
-    /// It needs [`callers`](Self::callers). The id of a caller, without the prefix of its kind of credential, is the
-    /// name of its application. It must have the grant `catga:application`, and no tenant. The [`rate`](Self::rate)
-    /// does not apply.
-    ///
-    /// Your layers run for these calls. A body must not be compressed, and a response may have 64 MiB.
-    ///
-    /// ```
-    /// # use catga_http::{ApiKeys, ApiKeysError, Routes};
-    /// # fn routes() -> Result<Routes, ApiKeysError> {
-    /// // `catga keys create orders --grant catga:application` has written the file.
-    /// Ok(Routes::new("Payments").callers(ApiKeys::in_file("keys.toml")?).exports())
-    /// # }
-    /// ```
-    pub fn exports(mut self) -> Self {
-        self.exports = Some(mount);
-        self
-    }
-
-    /// Serves the export to the other shards, for the launcher.
-    #[doc(hidden)]
-    pub fn shards(mut self, access: ShardAccess) -> Self {
-        self.shards = Some((mount, access));
-        self
-    }
-
-    /// Why the exports of `node` would be open to all clients, or to none.
-    pub(super) fn exports_fault(&self, node: &Node, access: &Access) -> Option<String> {
-        let shards = self.shards.as_ref().map_or(&[][..], |(_, access)| &access.names);
-        let why = match self.exports {
-            Some(_) if access.callers.is_none() => {
-                "`Routes::exports` cannot tell which application calls: add `Routes::callers` or set \
+/// Why the exports of `node` would be open to all clients, or to none.
+pub(super) fn exports_fault(routes: &Routes, node: &Node, access: &Access) -> Option<String> {
+    let shards = routes.shards.as_ref().map_or(&[][..], |(_, access)| &access.names);
+    let why = match routes.exports {
+        Some(_) if access.callers.is_none() => {
+            "`Routes::exports` cannot tell which application calls: add `Routes::callers` or set \
                  `http.api_keys.file`, and give each caller a key by `catga keys create NAME --grant catga:application`"
-            }
-            None if node.exports().need_http(shards) => {
-                "an export of the node has no transport, so no application can call it: add `Routes::exports`, or \
+        }
+        None if node.exports().need_http(shards) => {
+            "an export of the node has no transport, so no application can call it: add `Routes::exports`, or \
                  `Export::over`"
-            }
-            _ => return None,
-        };
-        Some(why.to_owned())
-    }
+        }
+        _ => return None,
+    };
+    Some(why.to_owned())
 }
 
-fn mount(assembly: &Assembly, shards: Option<ShardAccess>) -> Router {
+pub(super) fn mount(assembly: &Assembly, shards: Option<ShardAccess>) -> Router {
     let path = if shards.is_some() { ShardAccess::PATH } else { PATH };
     let metrics = |path: &str| assembly.observer.route(&Method::POST, path, StatusCode::OK);
     let route = Arc::new(ExportRoute {

@@ -1,13 +1,12 @@
 //! Applies the configuration of the node, which overrides the options that the program has set.
 
-use catga_config::{HttpSettings, SETTINGS, Settings, with_origins};
-use catga_host::Environment;
+use catga_config::{HttpSettings, Settings, with_origins};
 use catga_runtime::StartFault;
 
 use super::Server;
 use crate::auth::rates;
 use crate::server::from_env;
-use crate::{AdminTokenError, Routes, ServeError};
+use crate::{AdminTokenError, ServeError};
 
 impl Server {
     pub(super) fn apply(mut self, settings: &Settings) -> Result<Self, ServeError> {
@@ -67,38 +66,6 @@ pub fn setting_faults(http: &HttpSettings) -> Vec<StartFault> {
     invalid.chain(rates::contradictions(http)).collect()
 }
 
-impl Routes {
-    /// Checks whether the `variables` of a configuration fit these routes, so that a program can fail before its node
-    /// starts. A server finds the same errors.
-    ///
-    /// ```
-    /// let config = catga::Config::loader().text("http.rate.burst = 5").load()?;
-    /// let checked = catga_http::Routes::new("Shop").check_settings(config.variables());
-    /// assert!(checked.is_err_and(|error| error.to_string().contains("catga.toml:1")));
-    /// # Ok::<(), catga::Error>(())
-    /// ```
-    ///
-    /// # Errors
-    /// When settings of origins, proxies, callers or rates are invalid, incomplete or ambiguous.
-    pub fn check_settings(self, variables: &Environment) -> Result<(), ServeError> {
-        let http = SETTINGS.http.read(variables);
-        let mut faults: Vec<_> = setting_faults(&http).iter().map(ToString::to_string).collect();
-        let mut further = self.access_faults(&http);
-        further.retain(|fault| !faults.contains(fault));
-        faults.append(&mut further);
-        if faults.is_empty() { Ok(()) } else { Err(ServeError::Settings(faults)) }
-    }
-
-    /// The errors that a server finds without its node: in the paths and the names of these routes, and in the files
-    /// for HTTPS that the `variables` of a configuration name.
-    #[doc(hidden)]
-    pub fn start_faults(&self, variables: &Environment) -> Vec<String> {
-        let mut faults = self.faults_without_node();
-        faults.extend(check_tls(&SETTINGS.http.read(variables)).err().map(|it| it.to_string()));
-        faults
-    }
-}
-
 #[cfg(feature = "https")]
 fn https(
     of_program: Option<crate::Https>,
@@ -109,12 +76,12 @@ fn https(
 }
 
 #[cfg(feature = "https")]
-fn check_tls(http: &HttpSettings) -> Result<(), ServeError> {
+pub(super) fn check_tls(http: &HttpSettings) -> Result<(), ServeError> {
     https(None, http)?.map_or(Ok(()), |https| https.check().map_err(ServeError::Https))
 }
 
 #[cfg(not(feature = "https"))]
-fn check_tls(http: &HttpSettings) -> Result<(), ServeError> {
+pub(super) fn check_tls(http: &HttpSettings) -> Result<(), ServeError> {
     if http.tls_cert.is_set() || http.tls_key.is_set() || http.tls_client_ca.is_set() {
         let why = "this program was built without the feature `https` of `catga`";
         return Err(invalid_tls(why, http));

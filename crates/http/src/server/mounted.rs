@@ -1,10 +1,14 @@
-//! The routes as a part of the program's own router. The program owns the port, the signals and the shutdown.
+//! Uses the routes without a server: checks their settings, or mounts them in the program's own router. The program
+//! then owns the port, the signals and the shutdown.
 
 use axum::Router;
 use axum::routing::Route;
+use catga_config::SETTINGS;
+use catga_host::Environment;
 use catga_runtime::Node;
 use tower::layer::layer_fn;
 
+use super::configured::{check_tls, setting_faults};
 use super::{from_env, unread_settings};
 use crate::admin::page::DashboardOptions;
 use crate::admin::{self, BackupDirectory};
@@ -62,6 +66,37 @@ impl Routes {
         let (router, unreserved) = self.mount(node, Some(own.clone()))?;
         let all = merged(vec![unreserved, router.reset_fallback(), own.clone().reset_fallback()])?;
         Ok(all.fallback_service(own))
+    }
+
+    /// Checks whether the `variables` of a configuration fit these routes, so that a program can fail before its node
+    /// starts. A server finds the same errors.
+    ///
+    /// ```
+    /// let config = catga::Config::loader().text("http.rate.burst = 5").load()?;
+    /// let checked = catga_http::Routes::new("Shop").check_settings(config.variables());
+    /// assert!(checked.is_err_and(|error| error.to_string().contains("catga.toml:1")));
+    /// # Ok::<(), catga::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// When settings of origins, proxies, callers or rates are invalid, incomplete or ambiguous.
+    pub fn check_settings(self, variables: &Environment) -> Result<(), ServeError> {
+        let http = SETTINGS.http.read(variables);
+        let mut faults: Vec<_> = setting_faults(&http).iter().map(ToString::to_string).collect();
+        let mut further = self.access_faults(&http);
+        further.retain(|fault| !faults.contains(fault));
+        faults.append(&mut further);
+        if faults.is_empty() { Ok(()) } else { Err(ServeError::Settings(faults)) }
+    }
+
+    /// The errors that a server finds without its node: in the paths and the names of these routes, and in the files
+    /// for HTTPS that the `variables` of a configuration name.
+    #[doc(hidden)]
+    pub fn start_faults(&self, variables: &Environment) -> Vec<String> {
+        let mut faults = self.faults_without_node();
+        faults
+            .extend(check_tls(&SETTINGS.http.read(variables)).err().map(|error| error.to_string()));
+        faults
     }
 
     /// Returns the router, and one that leads to its unreserved routes.
