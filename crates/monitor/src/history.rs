@@ -4,7 +4,6 @@
 //! that changed last, or the things with that id come out. `walk` finds the effects of a tree, and `placement` gives
 //! each its place.
 
-mod cause_tree;
 mod find;
 mod find_cursor;
 mod job;
@@ -12,8 +11,7 @@ mod placement;
 mod streams;
 mod walk;
 
-pub use self::cause_tree::{Cause, CauseKind, CauseState, CauseTree, WrongPosition};
-pub use self::find::{FoundIds, find_id};
-pub use self::job::EffectJob;
-pub use self::streams::{RecentStreams, recent_streams};
-pub use self::walk::CauseTrees;
+pub use self::find::find_id;
+pub use self::job::job_at;
+pub use self::streams::recent_streams;
+pub use self::walk::{CauseTrees, WrongPosition};

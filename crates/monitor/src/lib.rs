@@ -14,10 +14,7 @@ mod requests;
 mod scans;
 mod series;
 
-pub use history::{
-    Cause, CauseKind, CauseState, CauseTree, CauseTrees, EffectJob, FoundIds, RecentStreams,
-    WrongPosition, find_id, recent_streams,
-};
+pub use history::{CauseTrees, WrongPosition, find_id, job_at, recent_streams};
 pub use monitor::{Monitor, ServerFacts};
 pub use nodes::nodes_for_viewer;
 pub use performance::ClusterPerformance;

@@ -6,8 +6,11 @@
 //! For the same reason a state is a `String`, and a new field is an `Option` or has `#[serde(default)]`.
 
 pub mod backups;
+pub mod catalog;
 pub mod dead_letters;
+pub mod designer;
 pub mod health;
+pub mod history;
 pub mod jobs;
 pub mod leases;
 mod list;

@@ -1,6 +1,6 @@
 //! The outline of a saga: its steps and their order as JSON, with the text of its function, for the designer.
 //!
-//! The result is one string, so no function can make it a compile error. `crates/http/src/admin/designer/schemas.rs`
+//! The result is one string, so no function can make it a compile error. `crates/operator-api/src/designer.rs`
 //! documents the fields.
 
 #[cfg(test)]

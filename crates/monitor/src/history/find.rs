@@ -17,12 +17,12 @@ use std::collections::BTreeSet;
 
 use catga_host::BoxFuture;
 use catga_journal::{EffectSearch, Filter, Search};
+use catga_operator_api::history::{FoundIds, StreamHead};
 use catga_runtime::{FoundSaga, Node, SagaFilter, SagaScope, SearchText, Trails, payload_json};
 use catga_vocabulary::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};
-use serde::Serialize;
 
 use super::find_cursor::FindCursor;
-use super::streams::{PAGE, StreamHead, recent_streams};
+use super::streams::{PAGE, recent_streams};
 use crate::ScanBudget;
 
 /// The number of matches at which each part of a page ends.
@@ -31,55 +31,11 @@ const ITEMS_MAX: usize = 50;
 /// A first page that has found a saga by its key takes only one of this many parts of its time, which is 40 ms.
 const PARTS_AFTER_KEY: u32 = 20;
 
-/// The `next` of such a short page. The next page begins the search again with all its time, so it has all
-/// matches of the short page too. The command line knows this text.
-const AFTER_KEY: &str = "start";
-
 /// The number of effects after an event within which a saga that it causes is expected to begin.
 const NEAR: u64 = 500;
 
 /// The prefix of the records of sends.
 const SENDS: &str = "catga.send/";
-
-/// All that an id stands for.
-#[derive(Clone, Debug, Default, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaFoundIds))]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct FoundIds {
-    /// The streams with this name or this key.
-    pub streams: Vec<StreamHead>,
-    /// The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
-    /// ones. Later pages may repeat them.
-    #[cfg_attr(feature = "schemas", schema(schema_with = saga_items))]
-    pub sagas: Vec<FoundSaga>,
-    /// The sends that have not run, with this id in their names or values.
-    pub sends: Vec<String>,
-    /// Of each other stream, the last event with this caller, trace id or value.
-    pub events: Vec<StreamHead>,
-    /// The position of the effect with this message id, or the id itself if it is a position.
-    #[cfg_attr(feature = "schemas", schema(required))]
-    pub position: Option<String>,
-    /// The last event with this correlation id.
-    #[cfg_attr(feature = "schemas", schema(required))]
-    pub correlated: Option<StreamHead>,
-    /// False if the search has not ended. The id then stands for at least these.
-    pub complete: bool,
-    /// Where the search goes on.
-    pub next: Option<String>,
-    /// The number of sagas that this page has looked at.
-    pub examined: u64,
-    /// The time back to which it has read the history.
-    pub back_to: Option<String>,
-    /// The only shard that was searched, if the program has shards.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub shard: Option<String>,
-}
-
-#[cfg(feature = "schemas")]
-fn saga_items() -> utoipa::openapi::Array {
-    utoipa::openapi::Array::new(utoipa::openapi::Ref::from_schema_name("CatgaSagaItem"))
-}
 
 /// Searches the sends and the history for `id`. `from` is empty, or the `next` of the former page.
 ///
@@ -96,38 +52,40 @@ pub fn find_id<'a>(
     budget: &'a ScanBudget,
 ) -> BoxFuture<'a, Result<FoundIds, Fault>> {
     Box::pin(async move {
-        let mut found = FoundIds { complete: true, ..FoundIds::default() };
-        found.shard = node.exports().shard();
+        let found =
+            FoundIds { complete: true, shard: node.exports().shard(), ..FoundIds::default() };
+        let mut search = IdSearch { node, found };
         let text = SearchText::new(id);
         let bare = SearchText::bare(id);
-        let is_start = from.is_empty() || from == AFTER_KEY;
+        let is_start = from.is_empty() || from == FoundIds::AFTER_KEY;
         if is_start {
             let mut keys = SearchText::spellings(id);
             keys.sort();
             keys.dedup();
-            found.add_sagas(node.sagas().with_keys(&keys, ITEMS_MAX).await?);
+            search.add_sagas(node.sagas().with_keys(&keys, ITEMS_MAX).await?);
         }
-        let is_short = from.is_empty() && !found.sagas.is_empty();
+        let is_short = from.is_empty() && !search.found.sagas.is_empty();
         let budget = &budget.part(if is_short { PARTS_AFTER_KEY } else { 1 });
 
         let mut cursor = if is_start {
-            found.add_keys(node, id, categories, &budget.part(16)).await?;
-            found.add_message(node, bare, &budget.part(2)).await?;
+            search.add_keys(id, categories, &budget.part(16)).await?;
+            search.add_message(bare, &budget.part(2)).await?;
             if !is_short {
-                found.add_open_sagas(node, bare, &budget.part(2)).await?;
+                search.add_open_sagas(bare, &budget.part(2)).await?;
             }
-            found.add_correlated(node, bare, &budget.part(4)).await?;
+            search.add_correlated(bare, &budget.part(4)).await?;
             FindCursor::start(node.position().offset)
         } else {
             FindCursor::parse(from)?
         };
-        found.add_scans(node, &text, &mut cursor, budget).await?;
+        search.add_scans(&text, &mut cursor, budget).await?;
 
+        let mut found = search.found;
         found.next = cursor.text();
         found.complete &= found.next.is_none();
         // The shortcuts have had little time, and may have missed an old correlation id or an open saga.
         if is_short && !found.complete {
-            found.next = Some(AFTER_KEY.to_owned());
+            found.next = Some(FoundIds::AFTER_KEY.to_owned());
         }
         // A key such as `17-2-5` reads as a position too.
         let is_other =
@@ -149,18 +107,23 @@ fn message_id(text: &str) -> Option<MessageId> {
     Some(MessageId::new(SessionId(session.parse().ok()?), sequence.parse().ok()?))
 }
 
-impl FoundIds {
+/// One page of a search, while it is being filled.
+struct IdSearch<'n> {
+    node: &'n Node,
+    found: FoundIds,
+}
+
+impl IdSearch<'_> {
     /// Divides the time among the scans that have not ended, and moves `cursor` past what they have read.
     async fn add_scans(
         &mut self,
-        node: &Node,
         text: &SearchText,
         cursor: &mut FindCursor,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        self.add_sends(node, text, &mut cursor.send, &budget.part(4)).await?;
+        self.add_sends(text, &mut cursor.send, &budget.part(4)).await?;
         let for_events = budget.part(if cursor.has_sagas() { 4 } else { 1 });
-        self.add_events(node, text, cursor, &for_events).await?;
+        self.add_events(text, cursor, &for_events).await?;
         if !cursor.has_sagas() {
             return Ok(());
         }
@@ -168,28 +131,29 @@ impl FoundIds {
         let mut filter = SagaFilter::default();
         filter.scope = SagaScope::All;
         filter.text = Some(text.clone());
-        let for_sagas = budget.part(if self.streams.is_empty() { 1 } else { 2 });
+        let for_sagas = budget.part(if self.found.streams.is_empty() { 1 } else { 2 });
         let from = cursor.sagas.0.to_string();
-        let page = node.sagas().find(&filter, &from, ITEMS_MAX, &|| for_sagas.is_spent()).await?;
+        let page =
+            self.node.sagas().find(&filter, &from, ITEMS_MAX, &|| for_sagas.is_spent()).await?;
         cursor.sagas = Offset(page.next.and_then(|next| next.parse().ok()).unwrap_or(0));
-        self.examined = page.examined;
+        self.found.examined = page.examined;
         self.add_sagas(page.items);
         if cursor.has_sagas() {
             // The history is searched only as far as the slower scan has come. These times sort as texts.
-            self.back_to = self.back_to.take().max(page.back_to.map(|time| time.to_string()));
+            self.found.back_to =
+                self.found.back_to.take().max(page.back_to.map(|time| time.to_string()));
         }
         // Even a scan that has ended misses the saga of `order/1014`, whose input has only `1014`.
-        self.add_sagas_near_streams(node, budget).await
+        self.add_sagas_near_streams(budget).await
     }
 
     async fn add_keys(
         &mut self,
-        node: &Node,
         id: &str,
         mut categories: Vec<String>,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        categories.extend(recent_streams(node, None, budget).await?.categories);
+        categories.extend(recent_streams(self.node, None, budget).await?.categories);
         let mut names = Vec::new();
         let keys =
             categories.iter().map(String::as_str).chain(SENDS.strip_suffix('/')).map(|it| (it, id));
@@ -200,45 +164,37 @@ impl FoundIds {
                 names.extend(StreamName::readings(category, &key));
             }
         }
-        let journal = Trails(node).journal();
+        let journal = Trails(self.node).journal();
         for name in &BTreeSet::from_iter(names) {
             if let Some(send) = name.as_str().strip_prefix(SENDS) {
-                self.sends.extend(journal.record(name).await?.map(|_| send.to_owned()));
+                self.found.sends.extend(journal.record(name).await?.map(|_| send.to_owned()));
             }
             let last = journal.stream_page_before(name, Offset(u64::MAX), 1).await?;
-            self.streams.extend(last.events.first().map(StreamHead::from));
+            self.found.streams.extend(last.events.first().map(StreamHead::from));
         }
         Ok(())
     }
 
-    async fn add_message(
-        &mut self,
-        node: &Node,
-        id: &str,
-        budget: &ScanBudget,
-    ) -> Result<(), Fault> {
-        let (Some(id), applied) = (message_id(id), node.position()) else { return Ok(()) };
+    async fn add_message(&mut self, id: &str, budget: &ScanBudget) -> Result<(), Fault> {
+        let Some(id) = message_id(id) else { return Ok(()) };
+        let applied = self.node.position();
         // The id of a session is the offset at which it was opened.
         let mut search = EffectSearch::between(Offset(id.session.0), applied.offset);
         search.is_back = true;
         search.ids.insert(id);
         while !search.is_done() && !budget.is_spent() {
-            if let Some(effect) = Trails(node).journal().find_effect(&mut search).await? {
-                self.position = Some(Position { offset: effect.offset, ..applied }.to_string());
+            if let Some(effect) = Trails(self.node).journal().find_effect(&mut search).await? {
+                self.found.position =
+                    Some(Position { offset: effect.offset, ..applied }.to_string());
                 return Ok(());
             }
         }
-        self.complete &= search.is_done();
+        self.found.complete &= search.is_done();
         Ok(())
     }
 
     /// Takes only a part of the time, so that a million open sagas do not hide the newest. The history has them too.
-    async fn add_open_sagas(
-        &mut self,
-        node: &Node,
-        id: &str,
-        budget: &ScanBudget,
-    ) -> Result<(), Fault> {
+    async fn add_open_sagas(&mut self, id: &str, budget: &ScanBudget) -> Result<(), Fault> {
         let mut open = SagaFilter::default();
         let mut of_group = SagaFilter::default();
         open.text = Some(SearchText::new(id));
@@ -251,30 +207,27 @@ impl FoundIds {
         of_group.cause = group.map(str::to_lowercase);
         for filter in &[of_group, troubled, keyed, open][usize::from(group.is_none())..] {
             let budget = budget.part(4);
-            let page = node.sagas().find(filter, "", ITEMS_MAX, &|| budget.is_spent()).await?;
-            self.complete &= filter.cause.is_none() || page.next.is_none();
+            let page = self.node.sagas().find(filter, "", ITEMS_MAX, &|| budget.is_spent()).await?;
+            self.found.complete &= filter.cause.is_none() || page.next.is_none();
             self.add_sagas(page.items);
         }
         Ok(())
     }
 
     /// Looks for sagas around the first and the last event of each found stream.
-    async fn add_sagas_near_streams(
-        &mut self,
-        node: &Node,
-        budget: &ScanBudget,
-    ) -> Result<(), Fault> {
+    async fn add_sagas_near_streams(&mut self, budget: &ScanBudget) -> Result<(), Fault> {
         let mut near = SagaFilter::default();
-        for head in self.streams.clone() {
+        for head in self.found.streams.clone() {
             let name = StreamName::from_stored(head.stream.as_str());
             near.scope = SagaScope::All;
             near.text = Some(SearchText::new(&name.key()));
-            let page = Trails(node).journal().stream_page(&name, Offset::ZERO, 1).await?;
+            let page = Trails(self.node).journal().stream_page(&name, Offset::ZERO, 1).await?;
             let first = page.events.first().map(|it| it.meta.position);
             for at in first.into_iter().chain(head.position.parse().ok()) {
                 let from = (at.offset.0 + NEAR).to_string();
                 let part = budget.part(5);
-                let page = node.sagas().find(&near, &from, ITEMS_MAX, &|| part.is_spent()).await?;
+                let page =
+                    self.node.sagas().find(&near, &from, ITEMS_MAX, &|| part.is_spent()).await?;
                 self.add_sagas(page.items);
             }
         }
@@ -282,32 +235,33 @@ impl FoundIds {
     }
 
     fn add_sagas(&mut self, mut sagas: Vec<FoundSaga>) {
-        for FoundSaga { summary: known, .. } in &self.sagas {
+        for FoundSaga { summary: known, .. } in &self.found.sagas {
             let name = (&known.command, &known.key, &known.principal);
             sagas
                 .retain(|it| (&it.summary.command, &it.summary.key, &it.summary.principal) != name);
         }
-        self.sagas.extend(sagas);
+        self.found.sagas.extend(sagas);
     }
 
     /// Moves `next` past the sends that it has read.
     async fn add_sends(
         &mut self,
-        node: &Node,
         text: &SearchText,
         next: &mut Option<String>,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        while let Some(from) = next.take_if(|_| self.sends.len() < ITEMS_MAX && !budget.is_spent())
+        while let Some(from) =
+            next.take_if(|_| self.found.sends.len() < ITEMS_MAX && !budget.is_spent())
         {
-            let page = Trails(node).journal().records(SENDS, &[SENDS, &from].concat(), 256).await?;
+            let page =
+                Trails(self.node).journal().records(SENDS, &[SENDS, &from].concat(), 256).await?;
             for (key, record) in &page.records {
                 let name = &key.as_str()[SENDS.len()..];
-                let input = Trails(node).send_input(key, &record.value);
+                let input = Trails(self.node).send_input(key, &record.value);
                 let has_text = text.is_in(name)
                     || input.is_some_and(|it| text.match_in_json("", &it).is_some());
-                if has_text && !self.sends.iter().any(|it| it == name) {
-                    self.sends.push(name.to_owned());
+                if has_text && !self.found.sends.iter().any(|it| it == name) {
+                    self.found.sends.push(name.to_owned());
                 }
             }
             *next = page.next.and_then(|key| key.strip_prefix(SENDS).map(str::to_owned));
@@ -318,18 +272,19 @@ impl FoundIds {
     /// Searches the events of the program's own streams, and moves `cursor` past those that it has read.
     async fn add_events(
         &mut self,
-        node: &Node,
         text: &SearchText,
         cursor: &mut FindCursor,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        let journal = Trails(node).journal();
+        let journal = Trails(self.node).journal();
         let mut back_to = None;
         'reads: while cursor.has_events() {
             let page = journal.page_before(cursor.events, &Filter::All, PAGE).await?;
             for event in &page.events {
                 // The cursor is an offset, so a full page can end only between two effects.
-                if self.events.len() >= ITEMS_MAX && event.meta.position.offset < cursor.events {
+                if self.found.events.len() >= ITEMS_MAX
+                    && event.meta.position.offset < cursor.events
+                {
                     break 'reads;
                 }
                 cursor.events = event.meta.position.offset;
@@ -342,7 +297,7 @@ impl FoundIds {
                 break;
             }
         }
-        self.back_to = back_to.map(|time| time.to_string());
+        self.found.back_to = back_to.map(|time| time.to_string());
         Ok(())
     }
 
@@ -353,23 +308,18 @@ impl FoundIds {
         }
         let matched = text.match_in_json("event", &payload_json(&event.payload));
         let matched = matched.or_else(|| text.match_in_origin(&event.meta));
-        let mut known = self.streams.iter().chain(&self.events);
+        let mut known = self.found.streams.iter().chain(&self.found.events);
         if matched.is_some() && !known.any(|head| head.stream == stream) {
-            self.events.push(StreamHead { matched, ..event.into() });
+            self.found.events.push(StreamHead { matched, ..event.into() });
         }
     }
 
-    async fn add_correlated(
-        &mut self,
-        node: &Node,
-        id: &str,
-        budget: &ScanBudget,
-    ) -> Result<(), Fault> {
-        let journal = Trails(node).journal();
+    async fn add_correlated(&mut self, id: &str, budget: &ScanBudget) -> Result<(), Fault> {
+        let journal = Trails(self.node).journal();
         let mut search = Search::default();
         search.correlation = Some(id.into());
         let mut before = journal.applied().get().next();
-        while before > Offset(1) && self.correlated.is_none() && !budget.is_spent() {
+        while before > Offset(1) && self.found.correlated.is_none() && !budget.is_spent() {
             let skipped = journal.skip_before(before, &search);
             if skipped < before {
                 before = skipped;
@@ -377,7 +327,7 @@ impl FoundIds {
             }
             let page = journal.page_before(before, &Filter::All, PAGE).await?;
             let event = page.events.iter().find(|it| it.meta.correlation == search.correlation);
-            self.correlated = event.map(StreamHead::from);
+            self.found.correlated = event.map(StreamHead::from);
             before = page.upto;
         }
         Ok(())

@@ -7,12 +7,15 @@ mod sagas;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
-use catga_vocabulary::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
-
-use super::cause_tree::{
+use catga_operator_api::history::{
     Cause, CauseEffect, CauseEvent, CauseKind, CauseState, CauseTree, Gap, Remote,
 };
+use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
+use catga_vocabulary::{
+    Fault, MessageId, Offset, Position, RecordedEvent, StreamName, TraceContext,
+};
+
+use super::job::job_of;
 
 /// The most events of one effect that become causes.
 const EVENTS_MAX: usize = 100;
@@ -136,7 +139,7 @@ impl<'n> Placement<'n> {
         if effect.offset > self.after {
             let position = self.position(effect.offset);
             let owner = self.causes[owner].id.clone();
-            self.tree.effects.push(CauseEffect::of(trail, position, owner));
+            self.tree.effects.push(describe_effect(trail, position, owner));
         }
         let may_cause = is_root
             || effect.has_forgotten
@@ -289,6 +292,27 @@ impl<'n> Placement<'n> {
 
     fn position(&self, offset: Offset) -> String {
         Position { offset, ..self.node.position() }.to_string()
+    }
+}
+
+fn describe_effect(
+    trail @ Trail { effect, .. }: &Trail,
+    position: String,
+    cause: String,
+) -> CauseEffect {
+    let metadata = &effect.metadata;
+    let text = |text: Option<&str>| text.map(str::to_owned);
+    CauseEffect {
+        position,
+        cause,
+        at: effect.at.to_string(),
+        message_id: effect.id.to_string(),
+        node: text(effect.node.as_deref()),
+        principal: text(metadata.principal.as_deref()),
+        job: job_of(trail),
+        tenant: text(metadata.tenant.as_deref()),
+        correlation: text(metadata.correlation.as_deref()),
+        traceparent: metadata.trace.map(TraceContext::to_traceparent),
     }
 }
 

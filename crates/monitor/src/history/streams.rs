@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use catga_journal::Filter;
+use catga_operator_api::history::RecentStreams;
 use catga_runtime::{Inventory, Node, Trails};
-use catga_vocabulary::{Fault, Offset, RecordedEvent};
-use serde::Serialize;
+use catga_vocabulary::{Fault, Offset};
 
 use crate::ScanBudget;
 
@@ -14,47 +14,6 @@ const CATEGORIES_MAX: usize = 200;
 
 /// The number of events in one read.
 pub(super) const PAGE: usize = 512;
-
-/// The streams that changed last.
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaRecentStreams))]
-#[non_exhaustive]
-pub struct RecentStreams {
-    /// At most 100 streams, the newest first.
-    pub items: Vec<StreamHead>,
-    /// False if the time ran out. There are then at least these streams.
-    pub complete: bool,
-    /// The categories that the program declares, and those that the search has passed.
-    pub categories: BTreeSet<String>,
-}
-
-/// A stream, with its last event.
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaStreamHead))]
-pub struct StreamHead {
-    pub stream: String,
-    pub version: u64,
-    /// The name of the event.
-    pub event: String,
-    pub at: String,
-    pub position: String,
-    /// The field and the value that a search has matched.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub matched: Option<String>,
-}
-
-impl From<&RecordedEvent> for StreamHead {
-    fn from(RecordedEvent { name, meta, .. }: &RecordedEvent) -> Self {
-        Self {
-            stream: meta.stream.to_string(),
-            version: meta.version,
-            event: name.to_string(),
-            at: meta.at.to_string(),
-            position: meta.position.to_string(),
-            matched: None,
-        }
-    }
-}
 
 /// Reads the history back until it has 100 streams of `category`. Without one, it leaves out Catga's own streams.
 ///

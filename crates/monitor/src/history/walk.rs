@@ -1,4 +1,7 @@
 //! Finds the effects of a tree: back to its root, and from there forward once.
+//!
+//! The tree is not sampled. It lacks causes from before engine version 4, and knows the node of an effect only until
+//! that node restarts. If a trusted application names a user in a step or a send, only the user is recorded.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -6,11 +9,11 @@ use std::sync::Arc;
 
 use catga_host::BoxFuture;
 use catga_journal::EffectSearch;
+use catga_operator_api::history::{CauseTree, Gap};
 use catga_runtime::{Node, Trail, Trails, saga_of_stream};
 use catga_vocabulary::{Fault, Offset, Position, StreamName};
 use parking_lot::Mutex;
 
-use super::cause_tree::{CauseTree, Gap, WrongPosition};
 use super::placement::Placement;
 use crate::ScanBudget;
 
@@ -29,6 +32,21 @@ const REMEMBERED: usize = 8;
 /// It remembers how far it has searched for the last trees. So the next page goes on there, and needs no long cursor.
 #[derive(Clone, Debug, Default)]
 pub struct CauseTrees(Arc<Mutex<Vec<Searched>>>);
+
+/// Why a position has no tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WrongPosition {
+    /// This node has applied the journal only up to this position.
+    Future(Position),
+    /// Retention has removed what was recorded there.
+    Forgotten,
+    /// It is of another partition.
+    OtherPartition,
+    /// It was recorded after the backup from which this journal was restored.
+    LostInRestore,
+    /// It is of another journal, or has the offset zero.
+    Unknown,
+}
 
 /// All effects of a tree up to an offset, the root first.
 #[derive(Clone, Debug)]

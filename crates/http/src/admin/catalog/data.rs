@@ -3,64 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_operator_api::catalog::{Aggregate, Event, Field, Reader};
 use catga_runtime::{EntryKind, Inventory, StoredCatalog};
 use catga_vocabulary::{LinkedAggregate, Shape, linked_aggregates, linked_events};
-use serde::Serialize;
 
 /// The prefix of Catga's own streams, which are in each executable.
 const RESERVED: &str = "catga.";
 
-#[derive(Debug, Default, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogEvent))]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Event {
-    name: String,
-    /// Null if the program has no type for it.
-    version: Option<u32>,
-    /// The category of its stream.
-    category: Option<String>,
-    is_ephemeral: bool,
-    fields: Vec<Field>,
-    /// The versions that the catalog in the journal has.
-    stored_versions: Vec<u32>,
-    readers: Vec<Reader>,
-}
-
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogField))]
-struct Field {
-    name: String,
-    /// What it holds, for people.
-    shape: String,
-}
-
-#[derive(Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogReader))]
-struct Reader {
-    /// `aggregate`, `projection`, `table`, `subscriber` or `outbox`.
-    kind: &'static str,
-    name: &'static str,
-}
-
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogAggregate))]
-pub(super) struct Aggregate {
-    name: &'static str,
-    /// The events that it folds.
-    events: Vec<&'static str>,
-    /// Its methods with `#[index]`.
-    indexes: Vec<&'static str>,
-}
-
-impl From<&LinkedAggregate> for Aggregate {
-    fn from(aggregate: &LinkedAggregate) -> Self {
-        let events: BTreeSet<_> = (aggregate.events)().iter().map(|event| event.name).collect();
-        let methods = aggregate.indexing.into_iter().flat_map(|indexing| indexing.methods);
-        Self {
-            name: aggregate.category,
-            events: events.into_iter().collect(),
-            indexes: methods.map(|method| method.name).collect(),
-        }
+fn describe(aggregate: &LinkedAggregate) -> Aggregate {
+    let events: BTreeSet<_> = (aggregate.events)().iter().map(|event| event.name).collect();
+    let methods = aggregate.indexing.into_iter().flat_map(|indexing| indexing.methods);
+    Aggregate {
+        name: aggregate.category.to_owned(),
+        events: events.into_iter().map(str::to_owned).collect(),
+        indexes: methods.map(|method| method.name.to_owned()).collect(),
     }
 }
 
@@ -69,7 +25,7 @@ pub(super) fn aggregates(inventory: &Inventory) -> Vec<Aggregate> {
     let linked = linked_aggregates().filter(|aggregate| !aggregate.category.starts_with(RESERVED));
     let all = linked.chain(inventory.aggregates.iter().copied());
     let by_name: BTreeMap<_, _> = all.map(|aggregate| (aggregate.category, aggregate)).collect();
-    by_name.values().map(Aggregate::from).collect()
+    by_name.values().map(describe).collect()
 }
 
 /// All events, by name.
@@ -100,8 +56,7 @@ pub(super) fn events(
         event.version = declared.version.or(event.version);
         event.category = declared.category.map(ToOwned::to_owned).or(event.category.take());
         event.is_ephemeral = declared.is_ephemeral;
-        event.readers =
-            declared.readers.iter().map(|&(kind, name)| Reader { kind, name }).collect();
+        event.readers = declared.readers.iter().map(|&(kind, name)| reader(kind, name)).collect();
         if let Some(shape) = &declared.shape {
             event.fields = fields_of(&shape.schema.shape());
         }
@@ -109,7 +64,7 @@ pub(super) fn events(
     for aggregate in aggregates {
         for name in &aggregate.events {
             let readers = &mut named(&mut events, name).readers;
-            let reader = Reader { kind: "aggregate", name: aggregate.name };
+            let reader = reader("aggregate", &aggregate.name);
             if !readers.contains(&reader) {
                 readers.insert(0, reader);
             }
@@ -121,6 +76,10 @@ pub(super) fn events(
 fn named<'a>(events: &'a mut BTreeMap<String, Event>, name: &str) -> &'a mut Event {
     let new = || Event { name: name.to_owned(), ..Event::default() };
     events.entry(name.to_owned()).or_insert_with(new)
+}
+
+fn reader(kind: &str, name: &str) -> Reader {
+    Reader { kind: kind.to_owned(), name: name.to_owned() }
 }
 
 fn fields_of(shape: &Shape) -> Vec<Field> {

@@ -1,16 +1,19 @@
+//! Reads the former states of the aggregates that the program serves, as JSON.
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
 use catga_host::BoxFuture;
 use catga_monitor::ScanBudget;
+use catga_operator_api::history::Origins;
 use catga_runtime::{At, Node, PastState, StateError};
 use catga_vocabulary::{Aggregate, Fault, StreamName};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::Rejection;
-use super::origins::Origins;
+use super::origins::origins_of;
 
 /// The aggregates whose states operators may see, by category.
 #[derive(Default)]
@@ -106,7 +109,7 @@ impl<A: Aggregate + Serialize> StateReader for SerializedState<A> {
         version: u64,
         budget: ScanBudget,
     ) -> BoxFuture<'static, Result<Origins, StateError>> {
-        Box::pin(Origins::of::<A>(node, stream, version, budget))
+        Box::pin(origins_of::<A>(node, stream, version, budget))
     }
 }
 

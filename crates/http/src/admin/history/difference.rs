@@ -1,20 +1,7 @@
-use serde::Serialize;
-use serde_json::Value;
+//! Compares two states, field by field.
 
-/// A value that differs between two states.
-#[derive(Debug, PartialEq, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryStateChange))]
-pub(super) struct Change {
-    /// The path of the value, as a JSON pointer (RFC 6901); empty for the whole state.
-    #[cfg_attr(test, schema(example = "/items/0/quantity"))]
-    pub(super) path: String,
-    /// The old value; absent if it was added.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    before: Option<Value>,
-    /// The new value; absent if it was removed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) after: Option<Value>,
-}
+use catga_operator_api::history::Change;
+use serde_json::Value;
 
 /// All changes from one state to another, in the order of their paths.
 pub(super) fn changes(before: Option<&Value>, after: &Value) -> Vec<Change> {

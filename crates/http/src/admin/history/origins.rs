@@ -1,8 +1,7 @@
 //! Finds the version that last set each field of a state.
 
-use std::collections::BTreeMap;
-
 use catga_monitor::ScanBudget;
+use catga_operator_api::history::Origins;
 use catga_runtime::{At, Node, StateError, Trails};
 use catga_vocabulary::{Aggregate, Fault, FaultCode, Offset, StreamName};
 use serde::Serialize;
@@ -14,96 +13,83 @@ use super::difference::changes;
 /// The numbers of events that are searched. The short search comes first, since the long one may run out of time.
 const WINDOWS: [u64; 2] = [32, 1000];
 
-/// The versions that last set the fields of a state.
-#[derive(Debug, Default, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaStateOrigins))]
-pub(super) struct Origins {
-    /// By JSON pointer. A field that is not listed has the version of its closest listed parent.
-    fields: BTreeMap<String, u64>,
-    /// The events up to this version were not searched. They have set the fields without a version.
-    unsearched: u64,
+/// The origins of the state that `stream` had at `version`.
+pub(super) async fn origins_of<A: Aggregate + Serialize>(
+    node: Node,
+    stream: StreamName,
+    version: u64,
+    budget: ScanBudget,
+) -> Result<Origins, StateError> {
+    let mut found = Origins { unsearched: version, ..Origins::default() };
+    for window in WINDOWS {
+        if found.unsearched > 0 && !budget.is_spent() {
+            let versions = (version.saturating_sub(window), version);
+            found = search::<A>(&node, &stream, versions, &budget).await?.unwrap_or(found);
+        }
+    }
+    Ok(found)
 }
 
-impl Origins {
-    /// The origins of the state that `stream` had at `version`.
-    pub(super) async fn of<A: Aggregate + Serialize>(
-        node: Node,
-        stream: StreamName,
-        version: u64,
-        budget: ScanBudget,
-    ) -> Result<Self, StateError> {
-        let mut found = Self { unsearched: version, ..Self::default() };
-        for window in WINDOWS {
-            if found.unsearched > 0 && !budget.is_spent() {
-                let versions = (version.saturating_sub(window), version);
-                found =
-                    Self::within::<A>(&node, &stream, versions, &budget).await?.unwrap_or(found);
-            }
-        }
-        Ok(found)
-    }
-
-    /// Searches the versions in `(after, last]`; none if the time runs out.
-    async fn within<A: Aggregate + Serialize>(
-        node: &Node,
-        stream: &StreamName,
-        (after, last): (u64, u64),
-        budget: &ScanBudget,
-    ) -> Result<Option<Self>, StateError> {
-        let history = node.state_named::<A>(stream.clone()).all_tenants();
-        let base = match history.at(At::Version(after)).await {
-            // The first event that is kept replaces the state.
-            Err(StateError::NoVersion { .. } | StateError::Forgotten { .. }) => None,
-            base => Some(base?),
-        };
-        let mut origins =
-            Self { unsearched: base.as_ref().map_or(0, |_| after), ..Self::default() };
-        let mut offset = base.as_ref().map_or(Offset::ZERO, |it| Offset(it.position.offset.0 - 1));
-        let mut state = base.map(|base| base.state);
-        let mut before = state.as_ref().map(state_json).transpose()?;
-        loop {
-            let page = Trails(node).journal().stream_page(stream, offset, 256).await?;
-            for event in page.events.iter().filter(|event| event.meta.version > after) {
-                if budget.is_spent() {
-                    return Ok(None);
-                }
-                let folded = event.fold_into(state);
-                let folded: A =
-                    folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string()))?;
-                let json = state_json(&folded)?;
-                origins.add(before.as_ref(), &json, event.meta.version);
-                if event.meta.version >= last {
-                    return Ok(Some(origins));
-                }
-                state = Some(folded);
-                before = Some(json);
-            }
-            if page.upto <= offset {
+/// Searches the versions in `(after, last]`; none if the time runs out.
+async fn search<A: Aggregate + Serialize>(
+    node: &Node,
+    stream: &StreamName,
+    (after, last): (u64, u64),
+    budget: &ScanBudget,
+) -> Result<Option<Origins>, StateError> {
+    let history = node.state_named::<A>(stream.clone()).all_tenants();
+    let base = match history.at(At::Version(after)).await {
+        // The first event that is kept replaces the state.
+        Err(StateError::NoVersion { .. } | StateError::Forgotten { .. }) => None,
+        base => Some(base?),
+    };
+    let mut origins =
+        Origins { unsearched: base.as_ref().map_or(0, |_| after), ..Origins::default() };
+    let mut offset = base.as_ref().map_or(Offset::ZERO, |it| Offset(it.position.offset.0 - 1));
+    let mut state = base.map(|base| base.state);
+    let mut before = state.as_ref().map(state_json).transpose()?;
+    loop {
+        let page = Trails(node).journal().stream_page(stream, offset, 256).await?;
+        for event in page.events.iter().filter(|event| event.meta.version > after) {
+            if budget.is_spent() {
                 return Ok(None);
             }
-            offset = page.upto;
-        }
-    }
-
-    fn add(&mut self, before: Option<&Value>, after: &Value, version: u64) {
-        for change in changes(before, after) {
-            let path = change.path.as_str();
-            let below = format!("{}/", change.path);
-            let keys = self.fields.range(below.clone()..).map(|(key, _)| key.clone());
-            for key in keys.take_while(|key| key.starts_with(&below)).collect::<Vec<_>>() {
-                self.fields.remove(&key);
+            let folded = event.fold_into(state);
+            let folded: A =
+                folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string()))?;
+            let json = state_json(&folded)?;
+            note_changes(&mut origins, before.as_ref(), &json, event.meta.version);
+            if event.meta.version >= last {
+                return Ok(Some(origins));
             }
-            self.fields.remove(path);
-            let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-            let set = match after.pointer(parent) {
-                _ if change.after.is_some() => path,
-                // A list or a map that has lost its last item is a field itself.
-                Some(Value::Array(items)) if items.is_empty() => parent,
-                Some(Value::Object(fields)) if fields.is_empty() => parent,
-                _ => continue,
-            };
-            self.fields.insert(set.to_owned(), version);
+            state = Some(folded);
+            before = Some(json);
         }
+        if page.upto <= offset {
+            return Ok(None);
+        }
+        offset = page.upto;
+    }
+}
+
+fn note_changes(origins: &mut Origins, before: Option<&Value>, after: &Value, version: u64) {
+    for change in changes(before, after) {
+        let path = change.path.as_str();
+        let below = format!("{}/", change.path);
+        let keys = origins.fields.range(below.clone()..).map(|(key, _)| key.clone());
+        for key in keys.take_while(|key| key.starts_with(&below)).collect::<Vec<_>>() {
+            origins.fields.remove(&key);
+        }
+        origins.fields.remove(path);
+        let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+        let set = match after.pointer(parent) {
+            _ if change.after.is_some() => path,
+            // A list or a map that has lost its last item is a field itself.
+            Some(Value::Array(items)) if items.is_empty() => parent,
+            Some(Value::Object(fields)) if fields.is_empty() => parent,
+            _ => continue,
+        };
+        origins.fields.insert(set.to_owned(), version);
     }
 }
 
@@ -122,7 +108,12 @@ mod tests {
         ];
         let mut origins = Origins::default();
         for (index, state) in states.iter().enumerate() {
-            origins.add(index.checked_sub(1).map(|it| &states[it]), state, index as u64 + 1);
+            note_changes(
+                &mut origins,
+                index.checked_sub(1).map(|it| &states[it]),
+                state,
+                index as u64 + 1,
+            );
         }
         assert_eq!(json!(origins.fields), json!({"": 1, "/items": 3, "/to": 3}));
     }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use catga_operator_api::history::{PastState, ServedAggregates, StateChanges, StateVersion};
 use catga_runtime::{At, StateError};
 use catga_vocabulary::StreamName;
-use serde::Serialize;
+use serde_json::Value;
 
 use super::difference::changes;
 use super::names::existing_stream;
 use super::parameters::{Parameters, Point};
-use super::views::{PastState, StateChanges, StateVersion};
 use super::{CATEGORY, EVENTS, KEY, Rejection};
 use crate::admin::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
@@ -84,21 +84,13 @@ const AGGREGATES: BuiltIn = BuiltIn {
     summary: "Lists the aggregates whose states are served",
     query: &[],
     answer: "Their categories",
-    reply: Reply::Named(named!(Served, "CatgaAggregates")),
+    reply: Reply::Named(named!(ServedAggregates, "CatgaAggregates")),
     ..EVENTS
 };
 
-/// The aggregates that the program names with `Routes::history`.
-#[derive(Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaAggregates))]
-struct Served {
-    /// The categories of their streams.
-    categories: Vec<String>,
-}
-
 async fn aggregates(request: &mut AdminRequest) -> Answer {
     let categories = request.state.history.aggregates.categories();
-    found(&Served { categories: categories.map(str::to_owned).collect() })
+    found(&ServedAggregates { categories: categories.map(str::to_owned).collect() })
 }
 
 /// Finishes the parameters, and finds the stream and its category.
@@ -130,7 +122,12 @@ async fn past_state(request: &mut AdminRequest) -> Answer {
     let aggregates = Arc::clone(&request.state.history.aggregates);
     let past = aggregates.get(&category)?.at(&node, stream.clone(), at?).await?;
     let version = past.version;
-    let mut past = PastState::new(&stream, past);
+    let mut past = PastState {
+        stream: stream.to_string(),
+        version: version_of(&past),
+        state: past.state,
+        origins: None,
+    };
     if has_origins {
         let scan = move |budget| async move {
             let origins = aggregates.get(&category)?.origins(node, stream, version, budget);
@@ -169,8 +166,16 @@ async fn difference(request: &mut AdminRequest) -> Answer {
     let changes = changes(before, &to.state);
     found(&StateChanges {
         stream: stream.to_string(),
-        from: from.as_ref().map(StateVersion::of),
-        to: StateVersion::of(&to),
+        from: from.as_ref().map(version_of),
+        to: version_of(&to),
         changes,
     })
+}
+
+fn version_of(past: &catga_runtime::PastState<Value>) -> StateVersion {
+    StateVersion {
+        version: past.version,
+        position: past.position.to_string(),
+        at: past.at.to_string(),
+    }
 }

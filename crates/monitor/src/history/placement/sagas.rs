@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use catga_operator_api::history::{Cause, CauseKind, CauseState, Gap, NamedSaga, Remote};
 use catga_runtime::{DecodedSagaEvent, SagaName, Trails};
 use catga_vocabulary::{RecordedEvent, StreamName};
 use serde_json::Value;
 
 use super::{Index, Placement, Run, named, short};
-use crate::history::cause_tree::{Cause, CauseKind, CauseState, Gap, NamedSaga, Remote};
 
 impl Placement<'_> {
     /// Returns the cause that the event is about. A new saga without a parent is placed below `starter`.
