@@ -1,16 +1,17 @@
 //! The errors of the framework. It owns their codes, and what each says about a retry.
 
-mod cause;
 mod chain;
 mod for_callers;
 pub(crate) mod quote;
 
+use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::chain::ErrorChain;
+use crate::StreamName;
 
 /// An error of the framework, not of the domain.
 ///
@@ -277,6 +278,105 @@ impl Fault {
         Self::new(FaultCode::Internal, message)
     }
 
+    /// An [internal](Self::internal) fault with the text of any error and its causes: `.map_err(Fault::from_error)?`.
+    ///
+    /// A step, a send or a delivery that fails with it is retried. If one of the causes is a fault itself, that fault
+    /// decides whether and when. A caller over HTTP does not get the message.
+    ///
+    /// Only the innermost cause counts: it must be a fault, or print one in its `Display`. Logs and dead letters show
+    /// all causes, as in `cannot confirm the order: invalid-message: no such mailbox`. A caller gets only `internal`,
+    /// and so does a job or a step whose handler is in another application. A `Subscriber` that you implement by hand
+    /// uses `SubscriberError::from_error` in the same way.
+    ///
+    /// A string has no causes. A subscriber's string counts as a fault only if it begins with the code and a colon,
+    /// such as `starting: `. A wait counts anywhere in it, also in the message of a fault that has no wait itself. So
+    /// `Fault::internal(error.to_string())` makes a permanent fault an ordinary failure.
+    #[cold]
+    pub fn from_error<'e>(error: impl Into<Box<dyn Error + Send + Sync + 'e>>) -> Self {
+        Self::from_chain(ErrorChain::of_error(&*error.into()))
+    }
+
+    /// As [`from_error`](Self::from_error), for an error that has been read.
+    #[doc(hidden)]
+    #[cold]
+    pub fn from_chain(chain: ErrorChain) -> Self {
+        let wrapped = chain.fault.map(|found| {
+            let printed = found.to_string();
+            let mut wrapped = found.unwrapped();
+            // The fault prints its code and its wait around the message, so the message must not repeat them.
+            wrapped.0.message = chain.text.replacen(&printed, wrapped.message(), 1);
+            wrapped
+        });
+        let mut fault = Self::internal(chain.text);
+        fault.0.wrapped = wrapped;
+        fault
+    }
+
+    /// This fault as background work treats it. If [`from_error`](Self::from_error) has found a fault among the causes,
+    /// the result is that fault, with the text of all causes as its message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unwrapped(mut self) -> Self {
+        let Some(wrapped) = self.0.wrapped.take() else { return self };
+        let mut wrapped = match self.outcome() {
+            Outcome::Unknown => wrapped.with_outcome(Outcome::Unknown),
+            Outcome::NotExecuted => wrapped,
+        };
+        // The program may have called `with_retry_after` after `from_error`.
+        wrapped.0.retry_after = self.retry_after().or(wrapped.retry_after());
+        wrapped
+    }
+
+    /// The fault of a command that loads an ended stream, or records an event in it.
+    #[cold]
+    pub fn stream_ended(stream: &StreamName) -> Self {
+        let message =
+            format!("stream {stream} has ended and takes no more events; use another key");
+        Self::new(FaultCode::StreamEnded, message)
+    }
+
+    /// The fault of a read of an incomplete read model; `what` says what it lacks. It names no event, since any caller
+    /// may get it.
+    #[doc(hidden)]
+    #[cold]
+    pub fn incomplete(what: fmt::Arguments<'_>) -> Self {
+        let message = format!(
+            "{what}; the health of the node has the reason. If a partial result will do, read through \
+             `.even_if_incomplete()`"
+        );
+        Self::new(FaultCode::ProjectionQuarantined, message)
+    }
+
+    /// The fault of an `event` that can only begin `stream`, which exists; called by the runtime.
+    #[doc(hidden)]
+    #[cold]
+    pub fn stream_exists(stream: &StreamName, event: &str) -> Self {
+        let message = format!(
+            "event `{event}` cannot begin stream {stream}, which exists; emit an event that continues it"
+        );
+        Self::new(FaultCode::StreamExists, message)
+    }
+
+    /// The fault of an event that can only continue `stream`, which does not exist; called by the runtime.
+    #[doc(hidden)]
+    #[cold]
+    pub fn stream_absent(stream: &StreamName) -> Self {
+        let message = format!(
+            "stream {stream} does not exist, and its new event cannot be the first event of it; create the stream first"
+        );
+        Self::new(FaultCode::Unreadable, message)
+    }
+
+    /// The fault of a command that appends an event which the aggregate of `stream` does not fold.
+    #[cold]
+    #[doc(hidden)]
+    pub fn not_folded(stream: &StreamName, event: &str) -> Self {
+        let message = format!(
+            "stream {stream} could not be loaded after the event `{event}`; add a method for it to the aggregate"
+        );
+        Self::new(FaultCode::Unreadable, message)
+    }
+
     /// Sets the invalid fields of the message.
     #[must_use]
     pub fn with_fields(mut self, fields: Vec<FieldFault>) -> Self {
@@ -431,7 +531,7 @@ impl fmt::Debug for Fault {
     }
 }
 
-impl std::error::Error for Fault {}
+impl Error for Fault {}
 
 /// An invalid field of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

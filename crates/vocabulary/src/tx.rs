@@ -5,46 +5,44 @@ mod calendar;
 mod due;
 mod ending;
 mod folded;
-mod ids;
 mod index;
 mod index_check;
 mod loaded;
 mod opened;
-mod person;
-mod schedule;
 mod send;
 mod send_policy;
 mod small_map;
 mod source;
 mod staged;
-mod tenant;
 
 use std::borrow::Cow;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use uuid::Uuid;
 
 pub use self::calendar::{Calendar, CalendarRule, Missed};
 pub use self::due::Due;
 pub use self::ending::StagedBoundary;
+use self::folded::Folded;
 pub use self::index::IndexName;
 pub use self::index_check::IndexCheck;
 pub use self::loaded::Loaded;
 pub use self::opened::Opened;
-pub use self::person::StagedPerson;
-pub use self::schedule::{ScheduleOptions, StagedSchedule};
-pub use self::send::{SendOptions, StagedSend};
+pub use self::send::{ScheduleOptions, SendOptions, StagedSchedule, StagedSend};
 pub use self::send_policy::SendPolicy;
 use self::source::RecordedAggregate;
 pub use self::source::{
     AggregateSlice, AggregateState, AggregateType, Source, StreamSlice, read_state,
 };
-pub use self::staged::Staged;
-use crate::id::delivery_id;
+use self::staged::ExpectedStream;
+pub use self::staged::{Staged, StagedPerson};
+use crate::id::{delivery_id, uuid_at};
 use crate::stream::{check_ids, check_key};
 use crate::{
-    Aggregate, AlikeVariants, Condition, Context, Event, EventMeta, EventShape, Fault, FaultCode,
-    FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Position, RecordedEvent,
-    Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, read_back,
+    Aggregate, AlikeVariants, Condition, Context, CurrentCall, Event, EventMeta, EventShape, Fault, FaultCode,
+    FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Person, Position, RecordedEvent,
+    Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, blind_index_id, check_tenant_name, derive_uuid, is_of_blind_index, needs_owner, person_id, person_record, read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
@@ -134,6 +132,24 @@ impl Tx {
         Self::new(message_id, incarnation, meta.at, views, meta.context(), source)
     }
 
+    /// Makes the ids of this transaction depend on a secret. Each attempt must get the same key.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn with_id_key(mut self, key: Option<HashKey>) -> Self {
+        self.id_key = key;
+        self
+    }
+
+    /// Makes this transaction draw each id until `check` takes it. Each attempt must get the same check.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn with_id_check(mut self, check: Option<Arc<IdCheck>>) -> Self {
+        self.id_check = check;
+        self
+    }
+
     /// The command's id, the same for every attempt. In a delivery it identifies the delivery on every node;
     /// the recorded effect has another id.
     pub fn message_id(&self) -> MessageId {
@@ -149,6 +165,98 @@ impl Tx {
     /// The context of the call: principal, tenant, correlation, trace.
     pub fn context(&self) -> &Context {
         self.shared.context()
+    }
+
+    /// Generates an id. The n-th call returns the same id in every attempt.
+    ///
+    /// It is a UUID of version 7: the time [`now`](Self::now), and 74 bits that no caller can predict. Make tokens in
+    /// commands: the ids of a subscriber must survive a restore, so the owner of a backup can compute them.
+    ///
+    /// On hashed shards, the id is a key of the shard that runs the handler. That leaves fewer unpredictable bits: 72
+    /// with four shards, and 64 with 1,024.
+    ///
+    /// All attempts of one call get the same ids, also at the next leader. In the testkit, the ids follow from the
+    /// seed. For sequential numbers, keep a counter in an aggregate.
+    pub fn new_id<T: From<Uuid>>(&self) -> T {
+        self.accepted_uuid().into()
+    }
+
+    fn accepted_uuid(&self) -> Uuid {
+        loop {
+            let id = self.next_uuid();
+            match self.id_check.as_ref().map_or(Ok(true), |check| check(id)) {
+                Ok(true) => return id,
+                Ok(false) => {}
+                Err(fault) => {
+                    self.shared.staged().fail(fault);
+                    return id;
+                }
+            }
+        }
+    }
+
+    fn next_uuid(&self) -> Uuid {
+        let TxState { incarnation, message_id, now, .. } = *self.shared;
+        let counter = self.ids.fetch_add(1, Ordering::Relaxed);
+        let Some(key) = self.id_key else {
+            return derive_uuid(incarnation, message_id, counter, now);
+        };
+        uuid_at(now, key.hash([incarnation, message_id.session.0, message_id.sequence, counter]))
+    }
+
+    /// Acts for `tenant` from here on, as in the sign-up of a guest. The streams, jobs and people of the transaction
+    /// are then that tenant's, and so is [`Context::current`]. The idempotency key stays the caller's.
+    ///
+    /// This grants access to all data of that tenant. So if a client has chosen the tenant, check its right first, or
+    /// begin a stream that an existing tenant already has.
+    ///
+    /// ```
+    /// # fn example(tx: &mut catga::Tx) -> Result<(), catga::Fault> {
+    /// let organisation: catga::prelude::Uuid = tx.new_id();
+    /// tx.for_tenant(organisation.to_string())?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// `denied` if the transaction acts for another tenant, and `invalid-message` if `tenant` is blank or too long. The
+    /// transaction then records nothing, even if the handler ignores the fault.
+    pub fn for_tenant(&mut self, tenant: impl Into<Arc<str>>) -> Result<(), Fault> {
+        let acted = self.act_for(tenant.into());
+        acted.inspect_err(|fault| self.shared.staged().fail(fault.clone()))
+    }
+
+    /// Acts [for the tenant](Self::for_tenant) that owns the stream `key`, as in a webhook that knows only the id of a
+    /// payment. Returns false, and changes nothing, if the stream does not exist.
+    ///
+    /// # Errors
+    /// As [`for_tenant`](Self::for_tenant). Also when the stream cannot be read, or belongs to no tenant, and when
+    /// `key` has the [wrong type](StreamKey).
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn for_tenant_of<S: Stream>(
+        &mut self,
+        key: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<bool, Fault> {
+        let stream = StreamName::of::<S>(key);
+        S::check_key(&key, &stream)?;
+        match self.shared.source.owner(&stream).await? {
+            None => Ok(false),
+            Some(Some(owner)) => self.for_tenant(owner).map(|()| true),
+            Some(None) => Err(needs_owner(S::CATEGORY)),
+        }
+    }
+
+    fn act_for(&self, tenant: Arc<str>) -> Result<(), Fault> {
+        match &self.context().tenant {
+            Some(own) if *own == tenant => return Ok(()),
+            Some(_) => return Err(Fault::denied("the call already acts for another tenant")),
+            None => check_tenant_name(&tenant).map_err(Fault::invalid)?,
+        }
+        CurrentCall::set_tenant(&tenant);
+        let context = Context { tenant: Some(tenant), ..self.shared.context.clone() };
+        self.shared.acting.get_or_init(|| Box::new(context));
+        Ok(())
     }
 
     /// Records `event` as the first of a new stream and returns the aggregate.
@@ -196,6 +304,25 @@ impl Tx {
         key: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Option<Loaded<A>>, Fault> {
         self.open(key).await.map(Opened::into_loaded)
+    }
+
+    /// As [`load`](Self::load), but returns `None` for a stream that has [ended](Loaded::end) too. So a handler can
+    /// answer "not found" for an article that was deleted, as for one that never existed.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load), except for `stream-ended`.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn find<A: Aggregate>(
+        &mut self,
+        key: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<Option<Loaded<A>>, Fault> {
+        match self.load(key).await {
+            // An ended stream never begins again, so the effect needs no condition on it.
+            Err(fault) if fault.code() == FaultCode::StreamEnded => Ok(None),
+            loaded => loaded,
+        }
     }
 
     /// Opens the stream `key`, which may not exist yet, to record an event in it.
@@ -274,6 +401,118 @@ impl Tx {
         let condition = condition.inspect_err(|fault| staged.fail(fault.clone()))?;
         push(&mut staged.conditions, condition);
         Ok(())
+    }
+
+    /// Returns the person `id`, to encrypt data that can be erased later.
+    ///
+    /// ```
+    /// # use catga_vocabulary::{Fault, Format, Personal, Tx};
+    /// # async fn demo<F: Format>(tx: &mut Tx) -> Result<(), Fault> {
+    /// let customer = tx.person("customer-17").await?;
+    /// let name: Personal<String, F> = customer.encrypt(&"Ann".to_owned())?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// Within a tenant, ids with the same text are one person. So a number needs its kind, as in `("customer", 17)`.
+    ///
+    /// The id is stored unencrypted for ever, so it must reveal nothing about the person. A person's key is recorded
+    /// in the same effect as the first data. The effect conflicts if the person is erased before it is applied.
+    ///
+    /// # Errors
+    /// [`PersonErased`](crate::FaultCode::PersonErased) once the person was erased. A subscriber should handle it,
+    /// since it gets the events of erased people too. Also when the id is empty or a bare number, or the node has no
+    /// root keys. In a program with tenants, `denied` if the transaction acts for none.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn person(&mut self, id: &(impl StreamKey + Sync + ?Sized)) -> Result<Person, Fault> {
+        let id = person_id(id);
+        if id.parse::<i128>().is_ok() {
+            return Err(Fault::invalid(format!(
+                "the id `{id}` of a person has no kind, so a customer and an employee could share it; write \
+                 `(\"customer\", id)`, or `tx.numbered_person(id)` if people are already stored under numbers"
+            )));
+        }
+        self.checked_person(id).await
+    }
+
+    /// As [`person`](Self::person), where `id` may be a bare number. That is right only if all people of the program
+    /// take their numbers from one sequence.
+    ///
+    /// # Errors
+    /// As [`person`](Self::person).
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn numbered_person(
+        &mut self,
+        id: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<Person, Fault> {
+        self.checked_person(person_id(id)).await
+    }
+
+    async fn checked_person(&mut self, id: Arc<str>) -> Result<Person, Fault> {
+        if id.is_empty() {
+            return Err(Fault::invalid("the id of a person is empty"));
+        }
+        if is_of_blind_index(&id) {
+            return Err(Fault::invalid(format!("the id `{id}` of a person is reserved")));
+        }
+        self.staged_person(id).await
+    }
+
+    /// The key of the blind index `name`; called by the runtime.
+    #[doc(hidden)]
+    pub async fn blind_index_key(&mut self, name: &str) -> Result<Person, Fault> {
+        self.staged_person(blind_index_id(name)).await
+    }
+
+    async fn staged_person(&mut self, id: Arc<str>) -> Result<Person, Fault> {
+        let known = self.shared.staged().person_indexes.get(&id).copied();
+        if let Some(index) = known {
+            return Ok(self.shared.staged().people[index].person.clone());
+        }
+        let found = self.shared.source.person(&id, self.context().tenant.as_deref()).await?;
+        let person = found.person.clone();
+        let mut staged = self.shared.staged();
+        let key = person_record(person.stored_id());
+        staged.conditions.push(Condition::RecordAt { key, offset: found.recorded });
+        *staged.person_indexes.entry(&id) = staged.people.len();
+        staged.people.push(found);
+        Ok(person)
+    }
+
+    /// Called by the blind index with the name `index` before it hashes `value`.
+    ///
+    /// # Errors
+    /// When `value` belongs to another shard, or the shards do not declare the index.
+    #[doc(hidden)]
+    pub fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
+        self.shared.source.admit_hashed(index, value)
+    }
+
+    /// Called by an index before it reads or hashes a value.
+    ///
+    /// # Errors
+    /// When `index` is not declared, or may be an earlier one under another name, or has values in another form.
+    #[doc(hidden)]
+    pub async fn use_index(&mut self, index: IndexName) -> Result<(), Fault> {
+        if self.shared.staged().indexes.contains(&index) {
+            return Ok(());
+        }
+        if let Some(condition) = self.shared.source.use_index(index).await? {
+            let mut staged = self.shared.staged();
+            staged.conditions.push(condition);
+            staged.indexes.push(index);
+        }
+        Ok(())
+    }
+
+    /// Maps the events that the transaction records; called by the runtime.
+    #[doc(hidden)]
+    pub fn filter_map_events<T>(&self, map: impl FnMut(&NewEvent) -> Option<T>) -> Vec<T> {
+        self.shared.staged().events.iter().filter_map(map).collect()
     }
 
     /// Takes the streams that must exist for the appended events; called by the runtime. No condition is needed, since
@@ -368,6 +607,55 @@ impl TxState {
             trace: self.context.trace,
             ..EventMeta::new(position, stream, version, self.now)
         }
+    }
+
+    /// Folds the staged events of `stream` that `folded` lacks.
+    fn fold_staged<A: Aggregate>(
+        &self,
+        staged: &Staged,
+        stream: &StreamName,
+        mut folded: Folded<A>,
+    ) -> Result<Folded<A>, Fault> {
+        let known = staged.streams.get(stream).filter(|it| it.version() > folded.version);
+        let Some(known) = known else { return Ok(folded) };
+        let mut state = folded.state.map(Arc::unwrap_or_clone);
+        for index in known.events_after(folded.version) {
+            let event = &staged.events[index];
+            folded.version += 1;
+            folded.bytes += event.payload.len();
+            let event = self.as_recorded(event, folded.version);
+            state = Some(event.fold_into(state).map_err(unreadable)?);
+        }
+        Ok(Folded { state: state.map(Arc::new), ..folded })
+    }
+
+    /// Records `event` as version `version` of `stream`, which has a condition already or is absent. Returns the
+    /// state after it, and the length of its payload. It folds the decoded event, as later readers do.
+    fn append_to<A, E>(
+        &self,
+        stream: &StreamName,
+        state: Option<A>,
+        version: u64,
+        (recorded, event): (NewEvent, E),
+    ) -> Result<(A, usize), Fault>
+    where
+        A: Aggregate + Folds<E>,
+        E: StreamEvent<Stream = A>,
+    {
+        if recorded.stream != *stream {
+            let own = &recorded.stream;
+            let message = format!("event `{}` belongs to stream {own}, not to {stream}", E::NAME);
+            return Err(Fault::internal(message));
+        }
+        let bytes = recorded.payload.len();
+        let meta = self.meta(stream.clone(), version);
+        let state = A::fold_event(state, &event, &meta).map_err(unreadable)?;
+        let mut staged = self.staged();
+        if let Some(check) = A::INDEX_CHECK {
+            staged.note_indexed(stream, check);
+        }
+        staged.push(recorded, ExpectedStream::Absent)?;
+        Ok((state, bytes))
     }
 }
 

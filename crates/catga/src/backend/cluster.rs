@@ -2,15 +2,13 @@
 //! the listener for peers, and the calls to them.
 
 mod backend;
-#[cfg(feature = "config")]
-mod configured;
 mod environment;
 pub(crate) mod listening;
 pub(crate) mod member_address;
 pub(crate) mod peer_listener;
 mod peers;
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 #[cfg(feature = "tls")]
@@ -20,6 +18,7 @@ use catga_runtime::{Backend, Backups, Builder, StartFault};
 use catga_vocabulary::{Layer, NodeName};
 
 use self::backend::invalid_option;
+use self::listening::ListenAddress;
 use self::member_address::MemberAddress;
 use crate::DataDir;
 
@@ -113,6 +112,34 @@ impl Cluster {
     #[must_use]
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
+        self
+    }
+
+    /// Sets the address to listen on. Defaults to the port at which the members reach this node, on the
+    /// loopback interface if its address is a loopback address, and on all interfaces otherwise.
+    #[must_use]
+    pub fn listen(mut self, address: SocketAddr) -> Self {
+        self.listen = Some(address);
+        self.has_listen_ip = true;
+        self
+    }
+
+    /// Listens on `port` of the loopback interface, unless the variable `BIND`
+    /// ([`with_env`](Self::with_env)) sets another address.
+    ///
+    /// ```
+    /// use catga::Cluster;
+    ///
+    /// let members = ["http://[::1]:5001", "http://[::1]:5002", "http://[::1]:5003"];
+    /// let cluster = Cluster::new("orders", members).listen_on_loopback(5002);
+    /// ```
+    ///
+    /// The node uses its loopback address among the members, or `localhost`, which is `127.0.0.1` and
+    /// `::1`. The start fails if the members reach the node at another address of this machine.
+    #[must_use]
+    pub fn listen_on_loopback(mut self, port: u16) -> Self {
+        self.listen = Some((Ipv4Addr::LOCALHOST, port).into());
+        self.has_listen_ip = false;
         self
     }
 
@@ -271,6 +298,16 @@ impl Cluster {
             faults.push(invalid_option("members", &self.members.join(", "), &why));
         }
         own
+    }
+
+    /// Returns where this node listens if the members reach it at `own`.
+    fn listening(&self, own: &MemberAddress) -> ListenAddress {
+        let address = match self.listen {
+            Some(at) if self.has_listen_ip || !at.ip().is_loopback() => at,
+            Some(at) => SocketAddr::new(own.loopback().unwrap_or(at.ip()), at.port()),
+            None => SocketAddr::new(ListenAddress::default_ip(own), own.port()),
+        };
+        ListenAddress { address, is_configured: self.has_listen_ip }
     }
 
     /// Returns `node1` for the first member and so on, or None if the position of this node is unknown.

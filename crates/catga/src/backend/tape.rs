@@ -16,7 +16,6 @@ mod nats;
 mod node_name;
 mod peers;
 mod server;
-mod tls;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -52,9 +51,10 @@ use crate::backend::links::LinkOptions;
 /// use catga::prelude::*;
 /// use catga::{Nats, Postgres, Servers};
 ///
-/// let servers = match has_nats {
-///     true => Servers::from(Nats::new("nats://nats1:4222")),
-///     false => Servers::from(Postgres::new("postgres://app@db/orders")),
+/// let servers = if has_nats {
+///     Servers::from(Nats::new("nats://nats1:4222"))
+/// } else {
+///     Servers::from(Postgres::new("postgres://app@db/orders"))
 /// };
 /// let node = Catga::builder().servers(servers.app("orders")).data_dir("data").start().await?;
 /// # Ok(())
@@ -250,6 +250,26 @@ impl Servers {
     #[must_use]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.links.advertise = Some(address.into());
+        self
+    }
+
+    /// Requires mutual TLS between nodes on PostgreSQL, as [`Cluster::tls`](crate::Cluster::tls) does between members.
+    /// `CLUSTER_TLS_CA`, `CLUSTER_TLS_CERT` and `CLUSTER_TLS_KEY` override its files.
+    ///
+    /// The certificate names the application in place of a cluster: `catga://{application}/node/{node name}`. A node on
+    /// NATS does not start with this option.
+    ///
+    /// ```
+    /// use catga::backend::Tls;
+    /// use catga::{Postgres, Servers};
+    ///
+    /// let tls = Tls::from_files("tls/ca.pem", "tls/api1.pem", "tls/api1.key");
+    /// let servers = Servers::from(Postgres::new("postgres://app@db/orders")).app("orders").tls(tls);
+    /// ```
+    #[cfg(all(feature = "postgres", feature = "tls"))]
+    #[must_use]
+    pub fn tls(mut self, tls: crate::backend::Tls) -> Self {
+        self.links.tls = Some(tls);
         self
     }
 

@@ -1,6 +1,6 @@
 //! The events that end a stream or begin it again. Each has a reserved tag, so that every reader recognizes it.
 
-use crate::{Aggregate, Fault, FaultCode, FoldError, NewEvent, RecordedEvent, StreamName, Tag};
+use crate::{Aggregate, FoldError, NewEvent, RecordedEvent, Tag};
 
 /// Marks an event that ends its stream or begins it again. The events before it may be forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -56,15 +56,5 @@ impl RecordedEvent {
     /// As [`Aggregate::fold`].
     pub fn fold_into<A: Aggregate>(&self, state: Option<A>) -> Result<A, FoldError> {
         A::fold(state.filter(|_| self.boundary() != Some(Boundary::BeginAgain)), self)
-    }
-}
-
-impl Fault {
-    /// The fault of a command that loads an ended stream, or records an event in it.
-    #[cold]
-    pub fn stream_ended(stream: &StreamName) -> Self {
-        let message =
-            format!("stream {stream} has ended and takes no more events; use another key");
-        Self::new(FaultCode::StreamEnded, message)
     }
 }

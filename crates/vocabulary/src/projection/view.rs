@@ -377,20 +377,6 @@ impl Quarantined {
     }
 }
 
-impl Fault {
-    /// The fault of a read of an incomplete read model; `what` says what it lacks. It names no event, since any caller
-    /// may get it.
-    #[doc(hidden)]
-    #[cold]
-    pub fn incomplete(what: fmt::Arguments<'_>) -> Self {
-        let message = format!(
-            "{what}; the health of the node has the reason. If a partial result will do, read through \
-             `.even_if_incomplete()`"
-        );
-        Self::new(FaultCode::ProjectionQuarantined, message)
-    }
-}
-
 /// A checkpoint may have personal data, whatever format a hand-written `restore` reads.
 fn restore_stored<P: Projection>(bytes: &[u8]) -> Result<Option<P>, DecodeError> {
     crate::Decryption::allow_stored_in(|| P::restore(bytes))

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Loaded, Tx};
-use crate::{Aggregate, Boundary, Fault, FaultCode, Folds, StreamEvent, StreamKey, StreamName};
+use super::Loaded;
+use crate::{Aggregate, Boundary, Fault, Folds, StreamEvent, StreamName};
 
 /// An event of a transaction that ends its stream or begins it again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,27 +16,6 @@ pub struct StagedBoundary {
     pub version: u64,
     /// See [`Aggregate::FORGET_AFTER`].
     pub forget_after: Option<Duration>,
-}
-
-impl Tx {
-    /// As [`load`](Self::load), but returns `None` for a stream that has [ended](Loaded::end) too. So a handler can
-    /// answer "not found" for an article that was deleted, as for one that never existed.
-    ///
-    /// # Errors
-    /// As [`load`](Self::load), except for `stream-ended`.
-    ///
-    /// # Cancel safety
-    /// Dropping the future leaves the transaction unchanged.
-    pub async fn find<A: Aggregate>(
-        &mut self,
-        key: &(impl StreamKey + Sync + ?Sized),
-    ) -> Result<Option<Loaded<A>>, Fault> {
-        match self.load(key).await {
-            // An ended stream never begins again, so the effect needs no condition on it.
-            Err(fault) if fault.code() == FaultCode::StreamEnded => Ok(None),
-            loaded => loaded,
-        }
-    }
 }
 
 impl<A: Aggregate> Loaded<A> {

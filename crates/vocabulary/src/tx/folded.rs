@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::source::RecordedAggregate;
 use super::staged::{Staged, StagedState};
-use super::{Loaded, TxState, push, unreadable};
+use super::{Loaded, TxState, push};
 use crate::{Aggregate, Fault, StreamName};
 
 /// An aggregate at a version of its stream, which may include staged events.
@@ -72,27 +72,5 @@ impl Staged {
         known.state = folded.state.clone().map(erased);
         known.is_state_final = !A::USES_META;
         known.is_opened = true;
-    }
-}
-
-impl TxState {
-    /// Folds the staged events of `stream` that `folded` lacks.
-    pub(super) fn fold_staged<A: Aggregate>(
-        &self,
-        staged: &Staged,
-        stream: &StreamName,
-        mut folded: Folded<A>,
-    ) -> Result<Folded<A>, Fault> {
-        let known = staged.streams.get(stream).filter(|it| it.version() > folded.version);
-        let Some(known) = known else { return Ok(folded) };
-        let mut state = folded.state.map(Arc::unwrap_or_clone);
-        for index in known.events_after(folded.version) {
-            let event = &staged.events[index];
-            folded.version += 1;
-            folded.bytes += event.payload.len();
-            let event = self.as_recorded(event, folded.version);
-            state = Some(event.fold_into(state).map_err(unreadable)?);
-        }
-        Ok(Folded { state: state.map(Arc::new), ..folded })
     }
 }

@@ -1,4 +1,4 @@
-use crate::{Fault, StreamKey, Tx};
+use crate::StreamKey;
 
 /// Names a unique or a blind index. `Builder::index` converts a `Unique` or a `BlindIndex` into it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,33 +43,5 @@ impl IndexName {
     /// The length of the hashes of a blind index; none for a unique one.
     pub const fn digits(self) -> Option<usize> {
         self.digits
-    }
-}
-
-impl Tx {
-    /// Called by the blind index with the name `index` before it hashes `value`.
-    ///
-    /// # Errors
-    /// When `value` belongs to another shard, or the shards do not declare the index.
-    #[doc(hidden)]
-    pub fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
-        self.shared.source.admit_hashed(index, value)
-    }
-
-    /// Called by an index before it reads or hashes a value.
-    ///
-    /// # Errors
-    /// When `index` is not declared, or may be an earlier one under another name, or has values in another form.
-    #[doc(hidden)]
-    pub async fn use_index(&mut self, index: IndexName) -> Result<(), Fault> {
-        if self.shared.staged().indexes.contains(&index) {
-            return Ok(());
-        }
-        if let Some(condition) = self.shared.source.use_index(index).await? {
-            let mut staged = self.shared.staged();
-            staged.conditions.push(condition);
-            staged.indexes.push(index);
-        }
-        Ok(())
     }
 }

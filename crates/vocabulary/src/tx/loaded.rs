@@ -3,8 +3,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::folded::Folded;
-use super::staged::{ExpectedStream, StagedState};
-use super::{TxState, unreadable};
+use super::staged::StagedState;
+use super::TxState;
 use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
@@ -122,37 +122,6 @@ impl<A: Aggregate> Loaded<A> {
     pub fn into_state(self) -> A {
         // The staged states may share it.
         Arc::unwrap_or_clone(self.state)
-    }
-}
-
-impl TxState {
-    /// Records `event` as version `version` of `stream`, which has a condition already or is absent. Returns the
-    /// state after it, and the length of its payload. It folds the decoded event, as later readers do.
-    pub(super) fn append_to<A, E>(
-        &self,
-        stream: &StreamName,
-        state: Option<A>,
-        version: u64,
-        (recorded, event): (NewEvent, E),
-    ) -> Result<(A, usize), Fault>
-    where
-        A: Aggregate + Folds<E>,
-        E: StreamEvent<Stream = A>,
-    {
-        if recorded.stream != *stream {
-            let own = &recorded.stream;
-            let message = format!("event `{}` belongs to stream {own}, not to {stream}", E::NAME);
-            return Err(Fault::internal(message));
-        }
-        let bytes = recorded.payload.len();
-        let meta = self.meta(stream.clone(), version);
-        let state = A::fold_event(state, &event, &meta).map_err(unreadable)?;
-        let mut staged = self.staged();
-        if let Some(check) = A::INDEX_CHECK {
-            staged.note_indexed(stream, check);
-        }
-        staged.push(recorded, ExpectedStream::Absent)?;
-        Ok((state, bytes))
     }
 }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use super::small_map::SmallMap;
 use super::{
-    AggregateState, IndexCheck, IndexName, StagedBoundary, StagedPerson, StagedSend, push,
+    AggregateState, IndexCheck, IndexName, StagedBoundary, StagedSend, push,
 };
-use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag, TxReads};
+use crate::{Condition, Fault, NewEvent, Offset, Person, StreamName, StreamPlace, Tag, TxReads};
 
 /// The result of a transaction.
 #[derive(Debug, Default)]
@@ -212,34 +212,11 @@ impl Staged {
     }
 }
 
-impl Fault {
-    /// The fault of an `event` that can only begin `stream`, which exists; called by the runtime.
-    #[doc(hidden)]
-    #[cold]
-    pub fn stream_exists(stream: &StreamName, event: &str) -> Self {
-        let message = format!(
-            "event `{event}` cannot begin stream {stream}, which exists; emit an event that continues it"
-        );
-        Self::new(FaultCode::StreamExists, message)
-    }
-
-    /// The fault of an event that can only continue `stream`, which does not exist; called by the runtime.
-    #[doc(hidden)]
-    #[cold]
-    pub fn stream_absent(stream: &StreamName) -> Self {
-        let message = format!(
-            "stream {stream} does not exist, and its new event cannot be the first event of it; create the stream first"
-        );
-        Self::new(FaultCode::Unreadable, message)
-    }
-
-    /// The fault of a command that appends an event which the aggregate of `stream` does not fold.
-    #[cold]
-    #[doc(hidden)]
-    pub fn not_folded(stream: &StreamName, event: &str) -> Self {
-        let message = format!(
-            "stream {stream} could not be loaded after the event `{event}`; add a method for it to the aggregate"
-        );
-        Self::new(FaultCode::Unreadable, message)
-    }
+/// A person whose data a transaction encrypts.
+#[derive(Clone, Debug)]
+pub struct StagedPerson {
+    /// The person.
+    pub person: Person,
+    /// The offset at which the key was recorded; none for a new key, which must be recorded with the effect.
+    pub recorded: Option<Offset>,
 }

@@ -1,3 +1,5 @@
+//! Checks the options of a member, and opens its journal.
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,3 +1,5 @@
+//! Opens the port of a member, and checks that the other members can reach it.
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -5,51 +7,10 @@ use std::time::Duration;
 use catga_host::{Host, Listener, listen_with_localhost, timeout};
 use catga_vocabulary::{Fault, FaultCode};
 
-use super::Cluster;
 use super::member_address::MemberAddress;
 
 /// How long the start waits for the IP addresses of the node's own host name.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
-
-impl Cluster {
-    /// Sets the address to listen on. Defaults to the port at which the members reach this node, on the
-    /// loopback interface if its address is a loopback address, and on all interfaces otherwise.
-    #[must_use]
-    pub fn listen(mut self, address: SocketAddr) -> Self {
-        self.listen = Some(address);
-        self.has_listen_ip = true;
-        self
-    }
-
-    /// Listens on `port` of the loopback interface, unless the variable `BIND`
-    /// ([`with_env`](Self::with_env)) sets another address.
-    ///
-    /// ```
-    /// use catga::Cluster;
-    ///
-    /// let members = ["http://[::1]:5001", "http://[::1]:5002", "http://[::1]:5003"];
-    /// let cluster = Cluster::new("orders", members).listen_on_loopback(5002);
-    /// ```
-    ///
-    /// The node uses its loopback address among the members, or `localhost`, which is `127.0.0.1` and
-    /// `::1`. The start fails if the members reach the node at another address of this machine.
-    #[must_use]
-    pub fn listen_on_loopback(mut self, port: u16) -> Self {
-        self.listen = Some((Ipv4Addr::LOCALHOST, port).into());
-        self.has_listen_ip = false;
-        self
-    }
-
-    /// Returns where this node listens if the members reach it at `own`.
-    pub(super) fn listening(&self, own: &MemberAddress) -> ListenAddress {
-        let address = match self.listen {
-            Some(at) if self.has_listen_ip || !at.ip().is_loopback() => at,
-            Some(at) => SocketAddr::new(own.loopback().unwrap_or(at.ip()), at.port()),
-            None => SocketAddr::new(ListenAddress::default_ip(own), own.port()),
-        };
-        ListenAddress { address, is_configured: self.has_listen_ip }
-    }
-}
 
 /// The address on which a node listens for peers and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,6 +171,7 @@ mod tests {
     use catga_host::TokioHost;
 
     use super::*;
+    use crate::Cluster;
 
     #[test]
     fn the_default_address_depends_on_the_member_address() {

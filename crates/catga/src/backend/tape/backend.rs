@@ -1,25 +1,41 @@
+//! Checks the options of a node on servers, connects to those, and opens or restores the journal.
+
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_host::{BoxFuture, Host, MachineNeeds};
 use catga_journal::WholeBackup;
 use catga_runtime::{Backend, Backups, Limits, Parts, StartFault};
-use catga_tape::{FormerJournal, Options};
+#[cfg(any(feature = "nats", feature = "postgres"))]
+use catga_tape::{Address, InstanceId, StoreError};
+use catga_tape::{Courier, FormerJournal, Options};
 use catga_vocabulary::{Fault, NodeName};
 
-use super::Servers;
 use super::checkpoint::TapeCheckpoint;
+use super::connect::{Stores, Transport};
 use super::peers::TapePeers;
 use super::server::TapeServer;
+#[cfg(feature = "nats")]
+use super::{JournalStore, marker::StaleMarker};
+use super::{Kind, Servers};
 use crate::DataDir;
 use crate::backend::backup_gate::BackupGate;
 use crate::backend::data_dir::log_checks;
+use crate::backend::peer_tls;
+
+/// How long running nodes may take to answer a restore.
+const DISCOVER_WITHIN: Duration = Duration::from_millis(500);
+
+/// A running node renews its registration in PostgreSQL within this time.
+#[cfg(feature = "postgres")]
+const RENEWAL_WAIT: Duration = Duration::from_secs(5);
 
 impl Backend for Servers {
     fn check(&self, faults: &mut Vec<StartFault>) {
         let invalid = [self.application().err(), self.default_name().err()];
         faults.extend(invalid.into_iter().flatten().map(StartFault::from));
         #[cfg(feature = "nats")]
-        if let super::Kind::Nats(nats) = &self.kind
+        if let Kind::Nats(nats) = &self.kind
             && !nats.trusts_network
             && !nats.options.is_protected()
         {
@@ -80,14 +96,14 @@ impl Servers {
             }
             #[cfg(all(feature = "http", feature = "nats"))]
             let http_port = match &self.kind {
-                super::Kind::Nats(nats) => nats.open_http_port(&self.settings, &host).await?,
+                Kind::Nats(nats) => nats.open_http_port(&self.settings, &host).await?,
                 _ => None,
             };
             let app = options.application.clone();
             let stores = self.stores(&*host, &app).await?;
             stores.check_unused(&*host, &app).await?;
             #[cfg(feature = "nats")]
-            let marker = self.check_marker(&*host, &stores, &app).await?;
+            let marker = StaleMarker::find(&self, &*host, &stores, &app).await?;
             let transport = self.transport(&host, &stores, &app, &node).await?;
             if let Some(backups) = self.guarded_backups.as_deref() {
                 let listener = transport.port.as_ref().map(|(listener, _)| Arc::clone(listener));
@@ -145,6 +161,22 @@ impl Servers {
         catga_tape::restore(host, &*stores.journal, backup, &options, &former).await
     }
 
+    /// Adds a fault for each TLS setting of a node without links, since it would encrypt nothing.
+    fn check_tls(&self, faults: &mut Vec<StartFault>) {
+        if self.has_links() {
+            return;
+        }
+        let files = peer_tls::settings(&self.settings.cluster).into_iter();
+        let given = files.filter(|file| file.is_set()).map(|file| file.variable());
+        #[cfg(all(feature = "postgres", feature = "tls"))]
+        let given = given.chain(self.links.tls.as_ref().map(|_| "Servers::tls"));
+        faults.extend(given.map(|option| {
+            let why = "nodes on NATS have no connections to each other, so it would encrypt nothing: remove it, \
+                       and require TLS of NATS with a tls:// URL or Nats__TlsCa";
+            StartFault::BadOption { option, value: "set".to_owned(), why: why.to_owned() }
+        }));
+    }
+
     fn options(&self, node: NodeName) -> Result<Options, Fault> {
         let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
         let mut options = Options::new(application, node.clone());
@@ -167,5 +199,140 @@ impl Servers {
             options.replica.restore_point_dir = data.replica.restore_point_dir;
         }
         Ok(options)
+    }
+}
+
+#[cfg_attr(
+    not(all(feature = "nats", feature = "postgres")),
+    allow(unused_variables, clippy::unused_async, reason = "each kind of server uses some")
+)]
+impl Servers {
+    async fn stores(&self, host: &dyn Host, app: &str) -> Result<Stores, Fault> {
+        match &self.kind {
+            #[cfg(feature = "nats")]
+            Kind::Nats(nats) => {
+                let connection = self.retry(host, || nats.options.connect()).await?;
+                let store = |store: &JournalStore| match store {
+                    JournalStore::JetStream => connection.store(app),
+                    #[cfg(feature = "redis")]
+                    JournalStore::Redis(redis) => redis.store(app),
+                    #[cfg(feature = "postgres")]
+                    JournalStore::Postgres(postgres) => postgres.store(app),
+                    #[cfg(feature = "mongodb")]
+                    JournalStore::Mongo(mongo) => mongo.store(app),
+                };
+                let journal = store(&nats.journal)?;
+                // No node can have used a store whose address is invalid.
+                let unused = nats.unused.iter().filter_map(|it| store(it).ok()).collect();
+                Ok(Stores { journal, unused, nats: Some(connection) })
+            }
+            #[cfg(feature = "postgres")]
+            Kind::Postgres(postgres) => Ok(Stores::only(postgres.store(app)?)),
+            Kind::Connected(store, _) => Ok(Stores::only(Arc::clone(store))),
+        }
+    }
+
+    async fn transport(
+        &self,
+        host: &Arc<dyn Host>,
+        stores: &Stores,
+        app: &str,
+        name: &NodeName,
+    ) -> Result<Transport, Fault> {
+        #[cfg(any(feature = "nats", feature = "postgres"))]
+        let address = || Address { name: name.clone(), life: InstanceId(host.random()) };
+        match &self.kind {
+            #[cfg(feature = "nats")]
+            Kind::Nats(_) => {
+                let nats = stores.nats.as_ref().expect("the stores on NATS have its connection");
+                Ok(Transport { courier: nats.courier(app, address())?, port: None })
+            }
+            #[cfg(feature = "postgres")]
+            Kind::Postgres(postgres) => {
+                let options = self
+                    .links
+                    .clone()
+                    .apply(&self.settings)
+                    .map_err(|error| Fault::invalid(error.to_string()))?;
+                let open = || {
+                    crate::backend::links::LinkTransport::open(
+                        Arc::clone(host),
+                        postgres,
+                        app,
+                        address(),
+                        &options,
+                    )
+                };
+                let links = self.retry(&**host, open).await?;
+                let courier = Arc::clone(&links.courier) as Arc<dyn Courier>;
+                Ok(Transport { courier, port: Some((links.listener, links.courier)) })
+            }
+            Kind::Connected(_, courier) => {
+                Ok(Transport { courier: Arc::clone(courier), port: None })
+            }
+        }
+    }
+
+    /// Finds the running nodes of the application, without becoming one of them.
+    async fn running_nodes(
+        &self,
+        host: &dyn Host,
+        stores: &Stores,
+        app: &str,
+    ) -> Result<Vec<NodeName>, Fault> {
+        let found = match &self.kind {
+            #[cfg(feature = "nats")]
+            Kind::Nats(_) => {
+                let nats = stores.nats.as_ref().expect("the stores on NATS have its connection");
+                let own =
+                    Address { name: NodeName::new("restore"), life: InstanceId(host.random()) };
+                nats.courier(app, own)?.discover(DISCOVER_WITHIN).await
+            }
+            #[cfg(feature = "postgres")]
+            Kind::Postgres(postgres) => {
+                // A database in which no node has run has no registry. The restore reports a server that is down.
+                let registry = postgres.registry(app)?;
+                let before = registry.list().await.unwrap_or_default();
+                if before.is_empty() {
+                    return Ok(Vec::new());
+                }
+                // A killed node stays registered for a while, but renews nothing.
+                host.sleep(RENEWAL_WAIT).await;
+                let mut after = self.retry(host, || registry.list()).await?;
+                after.retain(|now| {
+                    !before
+                        .iter()
+                        .any(|was| was.address == now.address && was.renewals == now.renewals)
+                });
+                after.into_iter().map(|registration| registration.address).collect()
+            }
+            Kind::Connected(_, courier) => courier.discover(DISCOVER_WITHIN).await,
+        };
+        Ok(found.into_iter().map(|address| address.name).collect())
+    }
+
+    /// Retries `attempt` while a server is unavailable, for up to `start_wait`.
+    #[cfg(any(feature = "nats", feature = "postgres"))]
+    pub(super) async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
+        &self,
+        host: &dyn Host,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<T, StoreError> {
+        const BACKOFF: catga_host::Backoff =
+            catga_host::Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+        let until = host.now().saturating_add(self.start_wait);
+        let mut failures = 0;
+        loop {
+            match attempt().await {
+                Err(StoreError::Unavailable(why)) if host.now() < until => {
+                    if failures == 0 {
+                        tracing::warn!("{why}; retrying");
+                    }
+                }
+                result => return result,
+            }
+            host.sleep(BACKOFF.delay(failures, host.random())).await;
+            failures += 1;
+        }
     }
 }

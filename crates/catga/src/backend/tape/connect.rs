@@ -1,32 +1,18 @@
-//! Connects to the servers.
+//! What a node gets by connecting to its servers: the stores, and the way to its peers.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::FillLevel;
 use catga_runtime::{CertificateStatus, OpenListener};
-#[cfg(any(feature = "nats", feature = "postgres"))]
-use catga_tape::{Address, InstanceId, StoreError};
 use catga_tape::{Courier, Store, has_journal};
-use catga_vocabulary::{Fault, FaultCode, NodeName};
-
-#[cfg(feature = "nats")]
-use super::JournalStore;
-use super::{Kind, Servers};
-
-/// How long running nodes may take to answer a restore.
-const DISCOVER_WITHIN: Duration = Duration::from_millis(500);
-
-/// A running node renews its registration in PostgreSQL within this time.
-#[cfg(feature = "postgres")]
-const RENEWAL_WAIT: Duration = Duration::from_secs(5);
+use catga_vocabulary::{Fault, FaultCode};
 
 /// The stores of an application.
 pub(super) struct Stores {
     pub(super) journal: Arc<dyn Store>,
     /// The stores that are configured but not selected.
-    unused: Vec<Arc<dyn Store>>,
+    pub(super) unused: Vec<Arc<dyn Store>>,
     #[cfg(feature = "nats")]
     pub(super) nats: Option<catga_nats_adapter::NatsConnection>,
 }
@@ -83,7 +69,7 @@ impl PeerPort for crate::backend::links::LinkCourier {
 }
 
 impl Stores {
-    fn only(journal: Arc<dyn Store>) -> Self {
+    pub(super) fn only(journal: Arc<dyn Store>) -> Self {
         Self {
             journal,
             unused: Vec::new(),
@@ -117,137 +103,3 @@ impl Stores {
     }
 }
 
-#[cfg_attr(
-    not(all(feature = "nats", feature = "postgres")),
-    allow(unused_variables, clippy::unused_async, reason = "each kind of server uses some")
-)]
-impl Servers {
-    pub(super) async fn stores(&self, host: &dyn Host, app: &str) -> Result<Stores, Fault> {
-        match &self.kind {
-            #[cfg(feature = "nats")]
-            Kind::Nats(nats) => {
-                let connection = self.retry(host, || nats.options.connect()).await?;
-                let store = |store: &JournalStore| match store {
-                    JournalStore::JetStream => connection.store(app),
-                    #[cfg(feature = "redis")]
-                    JournalStore::Redis(redis) => redis.store(app),
-                    #[cfg(feature = "postgres")]
-                    JournalStore::Postgres(postgres) => postgres.store(app),
-                    #[cfg(feature = "mongodb")]
-                    JournalStore::Mongo(mongo) => mongo.store(app),
-                };
-                let journal = store(&nats.journal)?;
-                // No node can have used a store whose address is invalid.
-                let unused = nats.unused.iter().filter_map(|it| store(it).ok()).collect();
-                Ok(Stores { journal, unused, nats: Some(connection) })
-            }
-            #[cfg(feature = "postgres")]
-            Kind::Postgres(postgres) => Ok(Stores::only(postgres.store(app)?)),
-            Kind::Connected(store, _) => Ok(Stores::only(Arc::clone(store))),
-        }
-    }
-
-    pub(super) async fn transport(
-        &self,
-        host: &Arc<dyn Host>,
-        stores: &Stores,
-        app: &str,
-        name: &NodeName,
-    ) -> Result<Transport, Fault> {
-        #[cfg(any(feature = "nats", feature = "postgres"))]
-        let address = || Address { name: name.clone(), life: InstanceId(host.random()) };
-        match &self.kind {
-            #[cfg(feature = "nats")]
-            Kind::Nats(_) => {
-                let nats = stores.nats.as_ref().expect("the stores on NATS have its connection");
-                Ok(Transport { courier: nats.courier(app, address())?, port: None })
-            }
-            #[cfg(feature = "postgres")]
-            Kind::Postgres(postgres) => {
-                let options = self
-                    .links
-                    .clone()
-                    .apply(&self.settings)
-                    .map_err(|error| Fault::invalid(error.to_string()))?;
-                let open = || {
-                    crate::backend::links::LinkTransport::open(
-                        Arc::clone(host),
-                        postgres,
-                        app,
-                        address(),
-                        &options,
-                    )
-                };
-                let links = self.retry(&**host, open).await?;
-                let courier = Arc::clone(&links.courier) as Arc<dyn Courier>;
-                Ok(Transport { courier, port: Some((links.listener, links.courier)) })
-            }
-            Kind::Connected(_, courier) => {
-                Ok(Transport { courier: Arc::clone(courier), port: None })
-            }
-        }
-    }
-
-    /// Finds the running nodes of the application, without becoming one of them.
-    pub(super) async fn running_nodes(
-        &self,
-        host: &dyn Host,
-        stores: &Stores,
-        app: &str,
-    ) -> Result<Vec<NodeName>, Fault> {
-        let found = match &self.kind {
-            #[cfg(feature = "nats")]
-            Kind::Nats(_) => {
-                let nats = stores.nats.as_ref().expect("the stores on NATS have its connection");
-                let own =
-                    Address { name: NodeName::new("restore"), life: InstanceId(host.random()) };
-                nats.courier(app, own)?.discover(DISCOVER_WITHIN).await
-            }
-            #[cfg(feature = "postgres")]
-            Kind::Postgres(postgres) => {
-                // A database in which no node has run has no registry. The restore reports a server that is down.
-                let registry = postgres.registry(app)?;
-                let before = registry.list().await.unwrap_or_default();
-                if before.is_empty() {
-                    return Ok(Vec::new());
-                }
-                // A killed node stays registered for a while, but renews nothing.
-                host.sleep(RENEWAL_WAIT).await;
-                let mut after = self.retry(host, || registry.list()).await?;
-                after.retain(|now| {
-                    !before
-                        .iter()
-                        .any(|was| was.address == now.address && was.renewals == now.renewals)
-                });
-                after.into_iter().map(|registration| registration.address).collect()
-            }
-            Kind::Connected(_, courier) => courier.discover(DISCOVER_WITHIN).await,
-        };
-        Ok(found.into_iter().map(|address| address.name).collect())
-    }
-
-    /// Retries `attempt` while a server is unavailable, for up to `start_wait`.
-    #[cfg(any(feature = "nats", feature = "postgres"))]
-    pub(super) async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
-        &self,
-        host: &dyn Host,
-        mut attempt: impl FnMut() -> F,
-    ) -> Result<T, StoreError> {
-        const BACKOFF: catga_host::Backoff =
-            catga_host::Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
-        let until = host.now().saturating_add(self.start_wait);
-        let mut failures = 0;
-        loop {
-            match attempt().await {
-                Err(StoreError::Unavailable(why)) if host.now() < until => {
-                    if failures == 0 {
-                        tracing::warn!("{why}; retrying");
-                    }
-                }
-                result => return result,
-            }
-            host.sleep(BACKOFF.delay(failures, host.random())).await;
-            failures += 1;
-        }
-    }
-}

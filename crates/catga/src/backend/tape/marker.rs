@@ -14,30 +14,32 @@ pub(super) struct StaleMarker {
     store: &'static str,
 }
 
-impl Servers {
-    /// Fails if the node would begin a journal while the marker in JetStream names another store.
-    pub(super) async fn check_marker(
-        &self,
+impl StaleMarker {
+    /// Reads the marker. Fails if the node would begin a journal while the marker in JetStream names another store.
+    pub(super) async fn find(
+        servers: &Servers,
         host: &dyn Host,
         stores: &Stores,
         app: &str,
-    ) -> Result<Option<StaleMarker>, Fault> {
-        let (Kind::Nats(nats), Some(connection)) = (&self.kind, &stores.nats) else {
+    ) -> Result<Option<Self>, Fault> {
+        let (Kind::Nats(nats), Some(connection)) = (&servers.kind, &stores.nats) else {
             return Ok(None);
         };
         let marker = connection.marker(app)?;
         let store = name_of(&nats.journal);
         let is_jetstream = matches!(nats.journal, JournalStore::JetStream);
         // Only a journal in JetStream waits for JetStream.
-        let marked = match is_jetstream {
-            true => self.retry(host, || marker.read()).await,
-            false if connection.has_jetstream() => marker.read().await,
-            false => return Ok(None),
+        let marked = if is_jetstream {
+            servers.retry(host, || marker.read()).await
+        } else if connection.has_jetstream() {
+            marker.read().await
+        } else {
+            return Ok(None);
         };
         match marked {
             Ok(Some(other)) if other != store => {
                 // A restore may have moved the journal here.
-                if !self.retry(host, || has_journal(host, &*stores.journal)).await? {
+                if !servers.retry(host, || has_journal(host, &*stores.journal)).await? {
                     let message = format!(
                         "the application `{app}` has its journal in {other}, and this node would begin another in {}: \
                          set Journal__In={other} and the connection to that store. If this node is a copy, give it \
@@ -48,11 +50,11 @@ impl Servers {
                     );
                     return Err(Fault::new(FaultCode::LogUnavailable, message));
                 }
-                Ok(Some(StaleMarker { marker, store }))
+                Ok(Some(Self { marker, store }))
             }
             // Each node can see a journal in JetStream, so that needs no marker.
             Ok(marked) => {
-                Ok((marked.is_none() && !is_jetstream).then_some(StaleMarker { marker, store }))
+                Ok((marked.is_none() && !is_jetstream).then_some(Self { marker, store }))
             }
             Err(error @ StoreError::Unavailable(_)) if is_jetstream => Err(error.into()),
             Err(error) => {
@@ -61,9 +63,7 @@ impl Servers {
             }
         }
     }
-}
 
-impl StaleMarker {
     /// Writes the marker. The journal must be open, so that a start with wrong settings leaves no marker.
     pub(super) async fn update(self) {
         if let Err(error) = self.marker.write(self.store).await {
