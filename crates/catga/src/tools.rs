@@ -112,7 +112,9 @@ fn read_effects(
     which: Option<Which>,
     each: &mut dyn FnMut(DumpedEffect) -> bool,
 ) -> Result<(), Fault> {
-    if let Some(archived) = archive_in(files, dir).filter(|_| which.is_none()) {
+    if let Some(archived) = archive_in(files, dir)
+        && which.is_none()
+    {
         return archived.effects(each);
     }
     #[cfg(feature = "servers")]

@@ -67,7 +67,7 @@ pub trait Format: Send + Sync + 'static {
         value: &T,
         out: &mut Vec<u8>,
     ) -> Result<bool, EncodeError> {
-        let (_, _) = (value, out);
+        let _ = (value, out);
         Ok(false)
     }
 

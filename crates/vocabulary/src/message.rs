@@ -196,7 +196,7 @@ pub trait Event: Message {
     /// The upcaster for events that were recorded as `name` with the version `schema`; none if that is not a past
     /// schema of this event.
     fn past(name: &str, schema: u32) -> Option<ReadPast<Self>> {
-        let (_, _) = (name, schema);
+        let _ = (name, schema);
         None
     }
 

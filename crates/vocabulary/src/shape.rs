@@ -141,8 +141,8 @@ impl Shape {
     /// Traces the type again, and asks it for each of `names`; none if it has shown all that it reads. Within `flatten`,
     /// `tag` and `untagged`, serde lists no alias.
     fn asked_for(&self, names: impl FnOnce() -> BTreeSet<String>) -> Option<Graph> {
-        let root = self.root.filter(|_| self.graph.is_open())?;
-        Some(trace::graph_of(root, names()))
+        let root = self.root?;
+        self.graph.is_open().then(|| trace::graph_of(root, names()))
     }
 }
 

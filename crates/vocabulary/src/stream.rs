@@ -48,7 +48,7 @@ pub trait Stream: 'static {
     /// Refuses a `key` that has another type than the keys of the events, if those are known.
     #[doc(hidden)]
     fn check_key(key: &dyn StreamKey, stream: &StreamName) -> Result<(), Fault> {
-        let (_, _) = (key, stream);
+        let _ = (key, stream);
         Ok(())
     }
 }

@@ -40,9 +40,11 @@ pub use self::staged::{Staged, StagedPerson};
 use crate::id::{delivery_id, uuid_at};
 use crate::stream::{check_ids, check_key};
 use crate::{
-    Aggregate, AlikeVariants, Condition, Context, CurrentCall, Event, EventMeta, EventShape, Fault, FaultCode,
-    FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Person, Position, RecordedEvent,
-    Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, blind_index_id, check_tenant_name, derive_uuid, is_of_blind_index, needs_owner, person_id, person_record, read_back,
+    Aggregate, AlikeVariants, Condition, Context, CurrentCall, Event, EventMeta, EventShape, Fault,
+    FaultCode, FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Person, Position,
+    RecordedEvent, Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, blind_index_id,
+    check_tenant_name, derive_uuid, is_of_blind_index, needs_owner, person_id, person_record,
+    read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.

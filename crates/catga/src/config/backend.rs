@@ -146,23 +146,19 @@ fn check_connections(
         (&settings.mongo.connection, "mongodb"),
         (&settings.nats.url, "jetstream"),
     ] {
+        let carries_calls = node.has_calls && store == "jetstream";
+        if !server.is_set() || carries_calls {
+            continue;
+        }
         let why = format!(
             "without `journal.in = \"{store}\"` the node does not keep its journal on that server, and would {fate}"
         );
         let setting = server.path();
-        match server.is_set() {
-            // NATS carries its calls.
-            true if node.has_calls && store == "jetstream" => {}
-            // Tables and bridges may use the server too. A node in memory that names a database is a mistake.
-            true if has_disk || store == "jetstream" => {
-                tracing::warn!(
-                    setting,
-                    "{why}; that is right if only tables or bridges use the server"
-                )
-            }
-            true => return Err(invalid(setting, "set alone", why)),
-            false => {}
+        // A node in memory that names a database is a mistake.
+        if !has_disk && store != "jetstream" {
+            return Err(invalid(setting, "set alone", why));
         }
+        tracing::warn!(setting, "{why}; that is right if only tables or bridges use the server");
     }
     Ok(())
 }

@@ -38,7 +38,9 @@ where
     let host = TokioHost::current();
     let needs = MachineNeeds::from(backend);
     let cluster = (backend as &dyn Any).downcast_ref::<crate::Cluster>();
-    if let Some(cluster) = cluster.filter(|_| checks.is_empty()) {
+    if let Some(cluster) = cluster
+        && checks.is_empty()
+    {
         checks.extend(cluster.check_start(&host).await);
     }
     if let Err(error) = catga_raft::DataDir::check_access(&needs.data_dir) {

@@ -132,10 +132,11 @@ fn table_name(option: &Ident, input: ParseStream) -> syn::Result<LitStr> {
 
 /// Generates the schema text: the file's content if `schema` ends in `.sql`, otherwise `schema` itself.
 fn schema_text(schema: &LitStr) -> TokenStream {
-    match schema.value().trim_end().to_ascii_lowercase().ends_with(".sql") {
+    if schema.value().trim_end().to_ascii_lowercase().ends_with(".sql") {
         // The span makes the path relative to the source file with the attribute.
-        true => quote_spanned!(schema.span()=> ::core::include_str!(#schema)),
-        false => quote!(#schema),
+        quote_spanned!(schema.span()=> ::core::include_str!(#schema))
+    } else {
+        quote!(#schema)
     }
 }
 

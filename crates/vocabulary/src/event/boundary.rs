@@ -55,6 +55,7 @@ impl RecordedEvent {
     /// # Errors
     /// As [`Aggregate::fold`].
     pub fn fold_into<A: Aggregate>(&self, state: Option<A>) -> Result<A, FoldError> {
-        A::fold(state.filter(|_| self.boundary() != Some(Boundary::BeginAgain)), self)
+        let begins_again = self.boundary() == Some(Boundary::BeginAgain);
+        A::fold(if begins_again { None } else { state }, self)
     }
 }

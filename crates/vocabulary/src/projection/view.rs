@@ -141,8 +141,9 @@ impl<P: Projection> View<P> {
         (self.check)(P::NAME)?;
         let cell = &*self.cell;
         let state = cell.state.try_read().or_else(|| cell.wait_for_state());
-        let Some(state) = state.filter(|_| cell.is_whole()) else {
-            return Err(cell.unreadable());
+        let state = match state {
+            Some(state) if cell.is_whole() => state,
+            _ => return Err(cell.unreadable()),
         };
         if cell.lacks.get().is_some() && !self.is_read_incomplete {
             return Err(Fault::incomplete(format_args!("projection `{}` lacks events", P::NAME)));

@@ -159,15 +159,19 @@ impl Driver {
     /// Delivers a step's result, which was recorded at the time `at`.
     pub fn deliver(&mut self, id: RequestId, result: StepResult, at: Timestamp) {
         let mut state = self.link.lock();
-        state.change(id, |step| (step.result, step.is_calling) = (Some(result), false));
+        state.change(id, |step| {
+            step.result = Some(result);
+            step.is_calling = false;
+        });
         state.now = state.now.max(at);
     }
 
     /// Starts an attempt at a call.
     pub fn start_call(&mut self, id: RequestId) {
-        self.link
-            .lock()
-            .change(id, |step| (step.attempts, step.is_calling) = (step.attempts + 1, true));
+        self.link.lock().change(id, |step| {
+            step.attempts += 1;
+            step.is_calling = true;
+        });
     }
 
     /// Sets how many attempts at a call have failed, for [`Context::attempt`](crate::Context::attempt); called by the

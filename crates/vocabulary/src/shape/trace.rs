@@ -505,12 +505,7 @@ fn twice(reading: &Reading) -> Option<&'static str> {
 // when it is missing, and another one when it is given twice, by its index or by a guessed name.
 impl Tracer {
     /// Traces a struct, or an enum with a `tag`, into `node`.
-    fn structure(
-        &mut self,
-        at: Place<'_>,
-        listed: Option<Names>,
-        node: usize,
-    ) -> Traced {
+    fn structure(&mut self, at: Place<'_>, listed: Option<Names>, node: usize) -> Traced {
         let is_listed = listed.is_some();
         let mut fields =
             Fields { at, is_listed, found: Vec::new(), required: Vec::new(), needed: Vec::new() };
@@ -753,8 +748,9 @@ impl Tracer {
         let form = Enum { tag: Some(tag.to_owned()), is_open: listed.is_none(), ..Enum::default() };
         let names = listed.or_else(|| self.variants_beside_other(at_tag));
         self.parts += 1;
-        let Some(names) = names.filter(|_| self.parts <= PARTS_MAX) else {
-            return Traced { node, ..Traced::default() };
+        let names = match names {
+            Some(names) if self.parts <= PARTS_MAX => names,
+            _ => return Traced { node, ..Traced::default() },
         };
         let variant = |tracer: &mut Self, name: &Value| {
             let wrap = |fields| match fields {

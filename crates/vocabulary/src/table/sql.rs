@@ -43,11 +43,11 @@ pub(super) fn schema_hash(schema: &str) -> u64 {
             text.push(bytes[at]);
             at += 1;
         } else {
-            match is_quote(bytes[at]) {
-                true => text.extend_from_slice(&bytes[at..end]),
+            if is_quote(bytes[at]) {
+                text.extend_from_slice(&bytes[at..end]);
+            } else if text.last() != Some(&b' ') {
                 // Also a byte order mark.
-                false if text.last() != Some(&b' ') => text.push(b' '),
-                false => {}
+                text.push(b' ');
             }
             at = end;
         }

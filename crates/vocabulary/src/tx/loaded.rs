@@ -2,9 +2,9 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use super::TxState;
 use super::folded::Folded;
 use super::staged::StagedState;
-use super::TxState;
 use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.

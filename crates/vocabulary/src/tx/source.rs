@@ -44,12 +44,12 @@ pub trait Source: Send + Sync + 'static {
 
     /// Offers a state that was folded from recorded events for a snapshot. Called at each load.
     fn offer_snapshot(&self, stream: &StreamName, state: AggregateState, codec: SnapshotCodec) {
-        let (_, _, _) = (stream, state, codec);
+        let _ = (stream, state, codec);
     }
 
     /// Keeps a state that was folded from recorded events, for [`read_aggregate`](Self::read_aggregate).
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {
-        let (_, _) = (stream, state);
+        let _ = (stream, state);
     }
 
     /// Checks that an event of the type `id` may be recorded, and prepares its entry in the journal's catalog.
@@ -73,7 +73,7 @@ pub trait Source: Send + Sync + 'static {
         stream: &'a StreamName,
         tenant: Option<&'a str>,
     ) -> Reading<'a, ()> {
-        let (_, _) = (stream, tenant);
+        let _ = (stream, tenant);
         Box::pin(async { Ok(()) })
     }
 
@@ -107,13 +107,13 @@ pub trait Source: Send + Sync + 'static {
         id: &'a Arc<str>,
         tenant: Option<&'a str>,
     ) -> Reading<'a, StagedPerson> {
-        let (_, _) = (id, tenant);
+        let _ = (id, tenant);
         Box::pin(async { Err(Fault::internal("this transaction has no personal data")) })
     }
 
     /// Returns the condition that the lease `name` still has `token`. Fails unless it has that token now.
     fn lease<'a>(&'a self, name: &'a str, token: u64) -> Reading<'a, Condition> {
-        let (_, _) = (name, token);
+        let _ = (name, token);
         Box::pin(async { Err(Fault::internal("this transaction has no leases")) })
     }
 }

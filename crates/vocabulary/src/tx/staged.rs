@@ -5,9 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::small_map::SmallMap;
-use super::{
-    AggregateState, IndexCheck, IndexName, StagedBoundary, StagedSend, push,
-};
+use super::{AggregateState, IndexCheck, IndexName, StagedBoundary, StagedSend, push};
 use crate::{Condition, Fault, NewEvent, Offset, Person, StreamName, StreamPlace, Tag, TxReads};
 
 /// The result of a transaction.

@@ -64,7 +64,8 @@ impl MemberAddress {
         };
         members.iter().find(is_host).or_else(|| {
             let mut named = members.iter().filter(is_host_without_domain);
-            named.next().filter(|_| named.next().is_none())
+            let first = named.next()?;
+            named.next().is_none().then_some(first)
         })
     }
 

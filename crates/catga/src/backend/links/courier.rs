@@ -112,7 +112,7 @@ impl LinkCourier {
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let is_serving = self.registration.lock().is_some();
         let host = self.host.clone();
-        let handler = self.handler.get().filter(|_| is_serving).cloned();
+        let handler = if is_serving { self.handler.get().cloned() } else { None };
         Box::pin(async move {
             let response = timeout(&*host, within, handler.ok_or(CallError::Gone)?.handle(request));
             response.await.map_err(|elapsed| CallError::Unknown(elapsed.to_string()))

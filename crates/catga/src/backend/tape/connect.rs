@@ -102,4 +102,3 @@ impl Stores {
         Ok(())
     }
 }
-

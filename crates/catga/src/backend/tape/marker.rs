@@ -53,9 +53,7 @@ impl StaleMarker {
                 Ok(Some(Self { marker, store }))
             }
             // Each node can see a journal in JetStream, so that needs no marker.
-            Ok(marked) => {
-                Ok((marked.is_none() && !is_jetstream).then_some(Self { marker, store }))
-            }
+            Ok(marked) => Ok((marked.is_none() && !is_jetstream).then_some(Self { marker, store })),
             Err(error @ StoreError::Unavailable(_)) if is_jetstream => Err(error.into()),
             Err(error) => {
                 tracing::info!(%error, "cannot read in JetStream which store has the journal");

@@ -78,8 +78,10 @@ impl<'r> Reader<'r> {
             }
             let mut earlier = Earlier { statements: &statements[pending..index], used: None };
             let node = reader.statement(statement, &mut earlier);
-            let first =
-                earlier.used.filter(|_| node.is_some()).map_or(index, |used| pending + used);
+            let first = match earlier.used {
+                Some(used) if node.is_some() => pending + used,
+                _ => index,
+            };
             nodes.extend(self.passive(&statements[pending..first]));
             let own = &statements[first..=index];
             let node = node.unwrap_or_else(|| self.closed(statement));
@@ -275,7 +277,7 @@ impl<'r> Reader<'r> {
         node.method = Some(first.method.to_string());
         node.code = first.args.last().map(|code| self.source.text(code));
         node.event = first.turbofish.as_ref().map(|types| self.source.text(&types.args));
-        let mut name = first.args.first().filter(|_| chain.kind == "call");
+        let mut name = if chain.kind == "call" { first.args.first() } else { None };
         for option in &chain.options {
             let text = option.args.first().map(|argument| self.source.text(argument));
             match option.method.to_string().as_str() {

@@ -64,7 +64,10 @@ pub(super) fn inner(expr: &Expr) -> Option<&Expr> {
         Expr::MethodCall(outer) if !has_word(&outer.args, &["await"]) => &outer.receiver,
         Expr::Call(outer) if outer.args.len() == 1 => {
             let wraps = matches!(function(&outer.func)?.as_str(), "Ok" | "Some" | "pin" | "drop");
-            outer.args.first().filter(|_| wraps)?
+            if !wraps {
+                return None;
+            }
+            outer.args.first()?
         }
         _ => return None,
     })

@@ -63,7 +63,7 @@ fn read_with(sample: &Sample, accepts: fn(&Sample) -> bool) -> Reading {
 impl Reading {
     /// The complaint that has ended it.
     pub(super) fn error(&self) -> Option<&Complaint> {
-        self.complaints.last().filter(|_| !self.is_accepted)
+        if self.is_accepted { None } else { self.complaints.last() }
     }
 
     pub(super) fn has_reached_hole(&self) -> bool {

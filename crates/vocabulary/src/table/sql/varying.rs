@@ -55,7 +55,11 @@ pub fn varying_sql(schema: &str, sql: &str) -> Option<String> {
     let sql = sql.to_ascii_lowercase();
     let mut views = Vec::new();
     for statement in tokens(&schema).split(|it| *it == ";") {
-        views.extend(view_of(statement).filter(|_| find(statement, &views).is_some()));
+        if let Some(view) = view_of(statement)
+            && find(statement, &views).is_some()
+        {
+            views.push(view);
+        }
     }
     let all = tokens(&sql);
     let mut statements = all.split(|it| *it == ";").filter(|it| view_of(it).is_none());
@@ -105,7 +109,10 @@ fn uses_clock(name: &str, rest: &[&str]) -> bool {
         let is_time_value = arguments.max(1) == *least || name == "timediff";
         match *token {
             ")" if depth == 0 => break,
-            ")" => (clauses, depth) = (clauses.filter(|it| *it < depth), depth - 1),
+            ")" => {
+                clauses = clauses.filter(|begun_at| *begun_at < depth);
+                depth -= 1;
+            }
             "(" => depth += 1,
             "," if depth == 0 => arguments += 1,
             _ if clauses.is_some() => {}
