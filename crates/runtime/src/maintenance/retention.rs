@@ -20,6 +20,9 @@
 //! | forget | forgets the due events that no reader on any member needs | pause |
 //! | pause | sleeps for at least `limits.forget_interval` | wait |
 //!
+//! A blocked entry stays in its queue for the next round. If it is still blocked a week after it became due, the leader
+//! raises the finding `forgetting-overdue`.
+//!
 //! The task keeps no entries in memory, and writes nothing until an entry is due. The rules are in
 //! `docs/reference/retention-rules.md`.
 //!
@@ -27,7 +30,6 @@
 //! - [`readers`]: checks how far the readers of this node have read.
 //! - [`importers`]: records how far each importing application has copied this journal's events.
 //! - [`progress`]: the report in which a follower tells the leader how far its readers have read.
-//! - [`forgetting`]: the leader's pass over the due entries.
 //! - [`blockers`]: the reasons why a due entry may be *blocked*, which means that its events must be kept for now.
 //! - [`batch`]: the effect that forgets the events of many entries.
 //! - [`compaction`]: a separate task, which frees the disk space of forgotten events.
@@ -35,7 +37,6 @@
 mod batch;
 mod blockers;
 pub(crate) mod compaction;
-mod forgetting;
 #[cfg(test)]
 mod fuzz;
 pub(crate) mod importers;
@@ -43,6 +44,7 @@ mod progress;
 mod queue;
 mod readers;
 
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -50,8 +52,10 @@ use std::time::Duration;
 use catga_journal::KeptFrom;
 use catga_vocabulary::{Fault, Offset};
 
-use self::progress::REPORTS;
+use self::batch::ForgetBatch;
+use self::blockers::{Blockers, blocked_by_database, blocked_by_saga};
 pub(crate) use self::progress::withdraw_report;
+use self::progress::{REPORTS, ReaderProgress};
 use self::queue::RetentionQueues;
 pub(crate) use self::readers::Readers;
 use crate::FindingCode;
@@ -76,6 +80,9 @@ const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
 /// Retention delays forgetting so that backups can reuse a [view copy](Retention::view_copies), but only while at most
 /// this many entries are due. Otherwise the backlog could grow until [`PAUSE_PER_ENTRY`] adds up to hours.
 const BLOCKED_BY_COPIES_MAX: u32 = 500_000;
+
+/// How long a due entry may be blocked before the leader raises a finding.
+const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
 
 /// The task that forgets events. It runs on every node.
 pub(crate) struct Retention {
@@ -222,5 +229,69 @@ impl Retention {
             }
         }
         Ok(due)
+    }
+
+    /// Forgets the events of all due entries that are not blocked, and returns the number of blocked entries.
+    ///
+    /// `own_progress` says how far the readers of this node have read. The progress of the other members is read from
+    /// their reports.
+    async fn forget(
+        &self,
+        queues: &RetentionQueues,
+        own_progress: &ReaderProgress,
+    ) -> Result<u32, Fault> {
+        let commands = &*self.scheduler.commands;
+        let journal = &*commands.node.journal;
+        let mut blockers = Blockers::read(&self.scheduler, own_progress).await?;
+        // Take only the entries that were due when this node checked its readers. That check says nothing about entries
+        // that have become due since.
+        let checked_at_ms = own_progress.at_ms;
+
+        let mut entries = queues.due(commands, checked_at_ms);
+        let mut batch = ForgetBatch::default();
+        let mut blocked = 0_u32;
+        let mut overdue = 0_u64;
+        let mut overdue_example = None;
+        while let Some(entry) = entries.next().await? {
+            let mut why_blocked = blockers.why_blocked(&entry, checked_at_ms);
+            if why_blocked.is_none() {
+                why_blocked = blocked_by_saga(&self.sagas, &entry).await?;
+            }
+            // Check the database's checkpoint last. If it blocks the entry, the check also requests a new checkpoint,
+            // which is allowed only when nothing else blocks the entry.
+            if why_blocked.is_none() {
+                why_blocked = blocked_by_database(&self.readers, &entry);
+            }
+
+            if let Some(why) = why_blocked {
+                // Only the first blocked entry is logged, since there may be very many.
+                if blocked == 0 {
+                    tracing::debug!(stream = %entry.stream, why, "cannot forget events yet");
+                }
+                blocked = blocked.saturating_add(1);
+                if Duration::from_millis(checked_at_ms.saturating_sub(entry.due_ms)) >= WARN_AFTER {
+                    overdue += 1;
+                    overdue_example.get_or_insert_with(|| format!("{}: {why}", entry.stream));
+                }
+            } else {
+                batch.add(journal, entry).await?;
+                if batch.is_full() {
+                    mem::take(&mut batch).commit(commands, &blockers).await?;
+                    // A member may report during a long pass. With its former report, all further batches would fail.
+                    blockers = Blockers::read(&self.scheduler, own_progress).await?;
+                }
+            }
+        }
+        batch.remove_former_reports(journal, &blockers).await?;
+        batch.commit(commands, &blockers).await?;
+
+        if let Some(example) = overdue_example {
+            let streams = "streams that should have been forgotten a week ago";
+            let finding = FindingCode::ForgettingOverdue.counted(streams, overdue, &example);
+            commands.node.findings.raise(finding);
+        } else {
+            commands.node.findings.clear(FindingCode::ForgettingOverdue);
+        }
+        Ok(blocked)
     }
 }

@@ -3,23 +3,30 @@
 //! - [`scan`] finds the streams of the journal, since no index lists them by tenant.
 //! - [`assigning`] records the owners of streams, people and jobs.
 //! - [`clearing`] discards jobs, cancels sagas and erases people.
-//! - [`activity`] tells which tenants have committed lately.
+//!
+//! It also tells which tenants the newest effects belong to, so that the live queries of other tenants can rest.
 
-mod activity;
 mod assigning;
 mod clearing;
 mod scan;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catga_journal::Filter;
 use catga_vocabulary::{
-    Aggregate, Boundary, Context, Fault, StreamKey, StreamName, check_tenant_name, person_id,
-    person_record,
+    Aggregate, Boundary, Context, Fault, Offset, RecordedEvent, StreamKey, StreamName,
+    check_tenant_name, person_id, person_record,
 };
 
 use self::scan::StreamScan;
 use crate::base::context::last_event;
 use crate::base::failure_events::send_name;
 use crate::command::Commands;
-use crate::command::streams::tenants::unowned_streams;
+use crate::command::streams::tenants::{assigned_stream, is_built_in, unowned_streams};
+
+/// The most events that one call reads.
+const EVENTS_MAX: usize = 4096;
 
 /// Assigns streams and people to a tenant, and removes what a tenant has. Get it from
 /// [`Node::tenants`](crate::Node::tenants).
@@ -137,6 +144,32 @@ impl<'n> Tenants<'n> {
         let people = Box::pin(clearing::erase_people(self.0, tenant, reason)).await?;
         tracing::info!(tenant, jobs, open_sagas, people, "cleared a tenant in this journal");
         Ok(ClearedTenant { jobs, open_sagas, people })
+    }
+
+    /// The tenants of the effects after `after` and up to `upto`. `None` if one of those effects may concern all
+    /// tenants: it has no event, or an event without a tenant or of a shared stream. Also if they cannot be read at once.
+    #[doc(hidden)]
+    pub async fn active(&self, after: Offset, upto: Offset) -> Option<BTreeSet<Arc<str>>> {
+        if !self.0.streams.tenants.are_separate() {
+            return None;
+        }
+        let mut tenants = BTreeSet::new();
+        let page = self.0.node.journal.page(after, &Filter::All, EVENTS_MAX).await.ok()?;
+        let mut reached = after;
+        for event in page.events.iter().take_while(|event| event.meta.position.offset <= upto) {
+            if event.meta.position.offset > reached.next() || !self.is_private(event) {
+                return None;
+            }
+            reached = event.meta.position.offset;
+            tenants.insert(event.meta.tenant.clone()?);
+        }
+        (reached == upto).then_some(tenants)
+    }
+
+    fn is_private(self, event: &RecordedEvent) -> bool {
+        let category = event.meta.stream.category();
+        self.0.streams.tenants.separates(category)
+            || (is_built_in(category) && assigned_stream(event).is_none())
     }
 }
 

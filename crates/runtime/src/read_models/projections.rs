@@ -16,9 +16,7 @@
 //! - [`checkpoint_schedule`] decides when the next checkpoint is due.
 //! - [`draft`] writes a state into a new file, and checks that the state can be read back.
 //! - [`view_store`] defines the checkpoint files and their format.
-//! - [`durable_offset`] tells retention which events a projection no longer needs, and forces a checkpoint if that lets
-//!   retention forget more.
-//! - [`forced_pace`] limits the rate of those forced checkpoints.
+//! - [`forced_pace`] limits the rate of the checkpoints that retention forces.
 //!
 //! Using checkpoints:
 //! - [`stored_state`] reads the state of a checkpoint.
@@ -30,7 +28,6 @@ mod checkpoint_schedule;
 mod checkpointer;
 mod copies;
 mod draft;
-mod durable_offset;
 mod erased;
 mod forced_pace;
 mod projector;

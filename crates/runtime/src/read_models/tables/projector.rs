@@ -17,36 +17,39 @@
 //!
 //! The leader usually does the writing, since it answers commands, and those wait for rows.
 //!
-//! The child modules:
-//! - `judging`: decides at the start whether the table must be rebuilt.
-//! - `writing`: writes one batch, or waits as a standby.
-//! - `position`: continues from the position in the database, at the start and after that position has moved.
-
-mod judging;
-mod position;
-mod writing;
+//! At the start, the projector *judges* whether the table must be rebuilt, and *resumes* from the position in the
+//! database. Later it *follows* the database whenever the position has moved without this node: forward if another node
+//! has folded, or back if the database has lost its newest transactions.
+//!
+//! A batch is written together with the table's proof and its dead letters. If the database rejects a statement, the
+//! batch is folded again, and the effect at fault becomes a dead letter.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_host::timeout;
+use catga_host::{Host, timeout};
 use catga_journal::{Filter, Journal};
-use catga_vocabulary::{Fault, Offset, Position, Quarantined, RecordedEvent, TableStore};
+use catga_vocabulary::{
+    Fault, Offset, Position, Quarantined, ReadLevel, RecordedEvent, TableError, TableStore,
+};
 
-pub(crate) use self::judging::Judgement;
-use self::writing::WriteOutcome;
-use super::TableState;
-use super::audit::Audit;
+use super::audit::{Audit, AuditedStatements};
 use super::batch::Batch;
+use super::dead_letters::Change;
+use super::fence::{self, WriteFailure};
 use super::fold_runner::FoldRunner;
 use super::lag_limit::LagLimit;
-use super::notes::Notes;
+use super::notes::{EncodedNote, HOW_TO_REBUILD, Notes};
 use super::requests::{Request, with_requests};
 use super::stop::Setback;
-use super::transaction::Progress;
+use super::transaction::{Progress, Transaction};
+use super::{TableState, outside_writes};
+use crate::StartFault;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
 use crate::command::Commands;
+use crate::read_models::known_views::check_new;
+use crate::read_models::provenance::{Doubt, Origin, Proof};
 
 /// The maximum number of events in one read from the journal.
 pub(super) const PAGE: usize = 1024;
@@ -59,6 +62,21 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often a table whose dead letters are full looks for a retry or a discard.
 const REQUEST_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// If the database is ahead of this node's journal, how long to wait for the journal to catch up before asking the
+/// leader for the journal's head.
+const AHEAD_WAIT: Duration = Duration::from_millis(200);
+
+/// After this many effects that change no rows, the position is stored anyway. That limits how much of the journal the
+/// table has to read again after a restart.
+const POSITION_GAP: u64 = 10_000;
+
+/// How often a standby reads the position in the database.
+const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long the position must stay the same before a standby takes over. A standby takes over at once if callers on its
+/// node wait for rows.
+const TAKEOVER_WAIT: Duration = Duration::from_secs(1);
 
 /// Folds events into the rows of one table.
 pub(crate) struct TableProjector {
@@ -89,6 +107,24 @@ enum Wakeup {
     /// No effect has arrived for [`IDLE_POLL_INTERVAL`].
     Idle,
     JournalClosed,
+}
+
+/// What the start does with a stored table.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Judgement {
+    Continue,
+    Rebuild,
+    /// Its rows come from another journal, so the table is stopped.
+    Stopped,
+}
+
+/// How an attempt to write a batch has ended, unless it had a [`Setback`].
+enum WriteOutcome {
+    /// This node has folded the batch, or a first part of it.
+    Folded,
+    /// Nothing was written, and the projector must continue from this position of the database. Either another node has
+    /// written, or the database has lost its newest transactions.
+    DatabaseAt(Offset),
 }
 
 impl TableProjector {
@@ -271,5 +307,342 @@ impl TableProjector {
         let position = Position { incarnation, partition: 0, offset: self.folded.next() };
         let why = Quarantined { projection: self.table.definition.name, position, reason };
         self.table.stopped.set(why, &self.table.folded);
+    }
+
+    /// Checks where the rows came from, and writes nothing. For a new executable, this folds the table's history.
+    ///
+    /// The journal must have applied everything that was committed when the database was opened.
+    ///
+    /// # Errors
+    /// If this release needs a rebuild that is impossible, and does not accept the consequence.
+    pub(crate) async fn judge(
+        &mut self,
+        commands: &Arc<Commands>,
+    ) -> Result<Judgement, StartFault> {
+        let journal = &*commands.node.journal;
+        let table = self.table.clone();
+        let provenance = &table.provenance;
+        let position = self.opened.position;
+        check_new(journal, provenance, position).await?;
+
+        // The digest of the statements lacks those of dead letters.
+        let letters = self.opened.dead_letters.as_ref();
+        let can_audit = letters.is_none_or(|letters| letters.complete_upto().is_none());
+        let proof = self.opened.proof.as_mut();
+        let doubt = match provenance.origin(journal, position, proof.as_deref()).await {
+            Origin::OtherJournal => {
+                self.stop(other_journal_reason(position), journal);
+                return Ok(Judgement::Stopped);
+            }
+            Origin::OtherCode(doubt) => Some(doubt),
+            Origin::Same => match proof {
+                Some(proof) if can_audit => {
+                    self.audit.at_start(position, proof, &table, commands).await
+                }
+                _ => None,
+            },
+        };
+        let new_doubt = doubt.map(|doubt| doubt.key());
+        let stored_doubt = || provenance.stored_doubt(self.opened.proof.as_ref()?).cloned();
+        let Some(why) = new_doubt.clone().or_else(stored_doubt) else {
+            return Ok(Judgement::Continue);
+        };
+
+        let writes_outside = table.writes_outside.lock().is_some();
+        let obstacle = if writes_outside {
+            "a rebuild would repeat its writes to the tables of other programs"
+        } else if position > Offset::ZERO && !provenance.can_rebuild(journal, position).await {
+            "a rebuild would lack forgotten events"
+        } else {
+            tracing::warn!(table = table.definition.name, "rebuilding a table: {why}");
+            return Ok(Judgement::Rebuild);
+        };
+
+        if let Some(key) = new_doubt {
+            provenance.keep_despite(&key, obstacle)?;
+            // Begin a new digest of the statements, or each audit would find the accepted change again.
+            if let Some(proof) = &mut self.opened.proof {
+                proof.statements = None;
+            }
+        }
+        Ok(Judgement::Continue)
+    }
+
+    /// Continues after the rows that the database had when it was opened. Call [`judge`](Self::judge) first.
+    pub(crate) fn resume(&mut self, journal: &dyn Journal) {
+        let notes = std::mem::take(&mut self.opened);
+        let provenance = &self.table.provenance;
+        // A finding may have been accepted, which the next proof must record.
+        let is_proof_current = notes.proof.as_ref().is_some_and(|proof| {
+            provenance.has_folds_of(proof) && proof.statements.is_some() && !proof.has_finding()
+        });
+        if !is_proof_current && notes.position > Offset::ZERO && self.store.keeps_notes() {
+            // Make the next batch commit even if it changes no rows, so that it stores a new proof.
+            self.table.require_position(notes.position.next());
+        }
+        if notes.position == Offset::ZERO {
+            self.rebuilt_upto = journal.applied().get();
+        }
+        self.move_to(notes);
+    }
+
+    /// Continues after `position`, which was just read from the database. Fails with [`Setback::Stop`] if the rows come
+    /// from effects that the journal does not have.
+    async fn follow(&mut self, position: Offset, commands: &Commands) -> Result<(), Setback> {
+        let host = &*commands.node.host;
+        let journal = &*commands.node.journal;
+        let mut notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
+
+        // Wait until this node's journal has caught up with the rows, since only then can the two be compared. The node
+        // that wrote the rows may have applied more effects than this one. The proof was read after the position, so
+        // its offset may be even higher.
+        let proof_offset = notes.proof.as_ref().map_or(0, |proof| proof.offset);
+        let needed = position.max(Offset(proof_offset));
+        match timeout(host, AHEAD_WAIT, journal.applied().reach(needed)).await {
+            Ok(true) => {}
+            Ok(false) => return Err(Setback::Closed),
+            // Either this node lags, or the journal does not have those effects at all. To tell which, catch up with
+            // the leader's head; the check below then fails if the effects are still missing.
+            Err(_) => {
+                let head = journal.head(ReadLevel::Linearizable);
+                let head = timeout(host, commands.node.limits.deadline, head).await;
+                if !matches!(head, Ok(Ok(_))) {
+                    self.advance_while_cut_off(&notes, journal);
+                    let why = "its rows are ahead of this node's journal, and no leader confirms the head";
+                    return Err(Setback::Outage(why.to_owned()));
+                }
+            }
+        }
+        if !Proof::fits(notes.proof.as_ref(), journal, position).await {
+            return Err(Setback::Stop(other_journal_reason(position)));
+        }
+
+        let stored = self.table.stored();
+        if let Some(proof) = &mut notes.proof {
+            Audit::follow(proof, &self.table);
+            self.table.provenance.check_writer(journal, (stored, position), proof).await?;
+        }
+        if position <= stored {
+            // When the list of dead letters is full, the table makes room by handling later retries and discards early.
+            // The database may have lost that work, so let those requests be handled again.
+            self.progress.looked_ahead = Offset::ZERO;
+        }
+        if position < stored {
+            tracing::warn!(table = self.table.definition.name,
+                %position,
+                before = %stored,
+                "the database has lost its newest transactions, as after a failover or a restore; folding their events \
+                 again"
+            );
+        }
+        // After such a loss, queries fail until the database has reached its former position again.
+        self.table.require_position(stored);
+        self.move_to(notes);
+        Ok(())
+    }
+
+    /// Advances the table's `folded` watermark while no leader can be reached, so that the node goes on serving local
+    /// reads.
+    ///
+    /// `notes` could not be checked against the journal, so the node does not take over their dead letters. If those
+    /// differ from its own, the watermark stops before the first of them. Otherwise the node would serve rows without
+    /// knowing that they lack that effect.
+    fn advance_while_cut_off(&self, notes: &Notes, journal: &dyn Journal) {
+        let complete_upto = notes.dead_letters.as_ref().and_then(|letters| letters.complete_upto());
+        let upto = complete_upto.map_or(notes.position, |complete| complete.min(notes.position));
+        self.table.folded.advance(upto.min(journal.applied().get()));
+    }
+
+    /// Takes over the position, the proof and the dead letters that were read from the database.
+    fn move_to(&mut self, notes: Notes) {
+        let Notes { position, proof, dead_letters } = notes;
+        if let Some(proof) = &proof {
+            self.table.provenance.adopt(proof);
+            self.rebuilt_upto = Offset(proof.rebuilt_upto);
+        }
+        self.audit.move_to(position, proof.as_ref());
+        if let Some(letters) = dead_letters {
+            *self.table.dead_letters.lock() = Arc::new(letters);
+        }
+
+        self.progress.last_stored =
+            proof.and_then(|proof| proof.last_stored).map_or(position, Offset);
+        self.folded = position;
+        self.table.set_stored(position);
+        self.table.folded.advance(position);
+    }
+
+    /// Folds `batch` and commits the result, unless the database has changed without this node.
+    async fn write(
+        &mut self,
+        mut batch: Batch,
+        commands: &Commands,
+    ) -> Result<WriteOutcome, Setback> {
+        let host = &*commands.node.host;
+        let journal = &*commands.node.journal;
+        let known = self.table.dead_letters();
+        let stored = self.table.stored();
+
+        // The loop repeats only if the database rejects a statement.
+        let transaction = loop {
+            let keeps_notes = self.store.keeps_notes();
+            let runner = &self.fold_runner;
+            let transaction =
+                Transaction::fold(&batch, &known, keeps_notes, self.progress, runner, commands)
+                    .await?;
+            if !self.needs_commit(&transaction, stored) {
+                break transaction;
+            }
+
+            if self.is_standby
+                && let Some(position) = self.wait_as_standby(host).await
+            {
+                return Ok(WriteOutcome::DatabaseAt(position));
+            }
+            self.is_standby = false;
+
+            // Record durably how far this node has applied, before the database stores an offset of the journal. If the
+            // journal later loses the effect at that offset, the next start can then detect the loss.
+            let synced = journal.sync_applied().await;
+            synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
+
+            let audited = self.audit.statements_with(&transaction, host.executable_hash());
+            let mut proof = self.table.provenance.proof(journal, transaction.upto).await;
+            complete_proof(&mut proof, audited, &transaction, self.rebuilt_upto);
+            let notes = Notes::encode(&mut proof, &known, &transaction.change);
+
+            let committed = self.commit(stored, &transaction, &notes).await;
+            let Err(WriteFailure { error, is_at_commit }) = committed else {
+                self.table.provenance.adopt(&proof);
+                self.audit.move_to(transaction.upto, Some(&proof));
+                self.table.set_stored(transaction.upto);
+                outside_writes::check(&self.table, &*self.store);
+                break transaction;
+            };
+
+            match error {
+                // The batch records the error, and is folded again.
+                TableError::Statement { index, reason } if index < transaction.steps.len() => {
+                    let Transaction { statements, steps, .. } = transaction;
+                    let sql = statements[index].sql;
+                    if is_at_commit {
+                        batch.fail_commit(&steps, reason);
+                    } else {
+                        batch.fail(steps[index], format!("{reason}; in `{sql}`"));
+                    }
+                }
+                TableError::Fenced => {
+                    self.is_standby = true;
+                    let position = self.store.position().await?;
+                    // Being fenced normally means that the position has moved. If it has not, there is nothing new to
+                    // continue from, so treat the error as an outage. The exception is a list of dead letters that has
+                    // overflowed (`has_unlisted`): another node can then change the list without moving the position.
+                    if position == stored && !known.has_unlisted {
+                        return Err(TableError::Fenced.into());
+                    }
+                    return Ok(WriteOutcome::DatabaseAt(position));
+                }
+                error => return Err(error.into()),
+            }
+        };
+
+        let Transaction { upto, change, stop_reason, progress, .. } = transaction;
+        if !change.is_empty() {
+            // Drop this reference first, so that `Arc::make_mut` can usually change the list in place instead of
+            // cloning it.
+            drop(known);
+            self.change_dead_letters(change);
+        }
+        self.folded = upto;
+        self.progress = progress;
+        // Advance the watermark last, so that a caller that it wakes already sees all dead letters up to `upto`.
+        self.table.folded.advance(upto);
+        stop_reason.map_or(Ok(WriteOutcome::Folded), |why| Err(Setback::Full(why)))
+    }
+
+    /// Commits `transaction` with `notes`, unless it would repeat a write to another program's table.
+    async fn commit(
+        &self,
+        stored: Offset,
+        transaction: &Transaction<'_>,
+        notes: &[EncodedNote],
+    ) -> Result<(), WriteFailure> {
+        let table = &*self.table;
+        let store = &*self.store;
+        let rebuilt_upto = self.rebuilt_upto;
+        let refusal = || outside_writes::refusal(table, store, transaction, rebuilt_upto);
+        fence::commit(store, stored, transaction, notes, refusal).await
+    }
+
+    /// True if `transaction` must be committed to a database at the position `stored`. A transaction that changes
+    /// neither rows nor dead letters is usually skipped.
+    fn needs_commit(&self, transaction: &Transaction<'_>, stored: Offset) -> bool {
+        let has_changes = !transaction.statements.is_empty() || !transaction.change.is_empty();
+        has_changes || transaction.upto.0 >= stored.0 + POSITION_GAP || self.table.must_store()
+    }
+
+    /// Applies a committed `change` to this node's copy of the dead letters, and logs if it adds a dead letter.
+    fn change_dead_letters(&self, change: Change) {
+        if !change.replaces && change.added.counts().failed > 0 {
+            let table = self.table.definition.name;
+            tracing::warn!(
+                table,
+                "an effect has become a dead letter of a table; see `letters table:{table}`"
+            );
+        }
+        Arc::make_mut(&mut self.table.dead_letters.lock()).apply(change);
+    }
+
+    /// Waits until the position in the database changes, and returns the new position. Returns `None` if this node must
+    /// take over the writing.
+    async fn wait_as_standby(&self, host: &dyn Host) -> Option<Offset> {
+        let since = host.now();
+        loop {
+            let callers_wait = self.table.folded.is_awaited();
+            if !callers_wait {
+                host.sleep(STANDBY_POLL_INTERVAL).await;
+            }
+
+            // If the position cannot be read, this node tries its transaction, which then reports the error.
+            let position = self.store.position().await.ok()?;
+            if position != self.table.stored() {
+                return Some(position);
+            }
+            // The other node is too slow for the callers of this node, or has stopped writing.
+            if callers_wait || host.now().saturating_sub(since) >= TAKEOVER_WAIT {
+                return None;
+            }
+        }
+    }
+}
+
+/// The reason for stopping a table when its rows up to `position` come from another journal.
+///
+/// The rows are not removed automatically, since they may be the last trace of acknowledged commands.
+fn other_journal_reason(position: Offset) -> String {
+    format!(
+        "its rows up to offset {position} come from effects that the journal does not have, as after its store has \
+         lost the newest ones, or if a copy of a data directory uses the same database; save the rows that you need, \
+         {HOW_TO_REBUILD}"
+    )
+}
+
+/// Fills in the table-specific fields of `proof`. They describe all statements stored so far, including those of
+/// `transaction`.
+fn complete_proof(
+    proof: &mut Proof,
+    audited: AuditedStatements,
+    transaction: &Transaction<'_>,
+    rebuilt_upto: Offset,
+) {
+    if transaction.upto < rebuilt_upto {
+        proof.rebuilt_upto = rebuilt_upto.0;
+    }
+    proof.statements = Some(audited.digest.whole());
+    proof.statement_ranges = audited.digest.digests().to_vec();
+    proof.build = audited.build;
+    proof.last_stored = Some(transaction.progress.last_stored.0);
+    if let Some(effect) = transaction.overtaken {
+        proof.doubt = Some(Doubt::OutOfOrder(effect).key());
     }
 }

@@ -69,7 +69,7 @@ pub(crate) struct Recorder<'o> {
     pub(crate) record_at: Option<Duration>,
 }
 
-impl Recorder<'_> {
+impl<'o> Recorder<'o> {
     /// True if the subscriber takes `event` in any release, or took events of its name at the time when `event` was recorded.
     pub(crate) fn takes(&self, event: &RecordedEvent) -> bool {
         let subscription = &self.owner.subscription;

@@ -35,7 +35,7 @@ impl LastFailure {
 /// follows each reason.
 #[derive(Debug)]
 pub(crate) enum StopReason {
-    /// The node drains, or an operator [interrupts](super::interruption) the subscriber.
+    /// The node drains, or an operator [interrupts](super::pause) the subscriber.
     Draining,
     /// The subscriber may have another owner now.
     LeadershipChanged,

@@ -1,7 +1,7 @@
 //! Runs a cluster-wide subscriber once for one event, and returns the writes that it has staged in its `Tx`.
 //!
 //! A run commits nothing, so it can happen in a task beside other deliveries. The owner (the node that delivers the
-//! subscriber's events) commits the result in [`attempt`](super::attempt).
+//! subscriber's events) commits the result in [`processing`](super::processing).
 //!
 //! A subscriber's `Tx` passes the same rules as the `Tx` of a command, in [`effect::from_tx`]. [`DeliveryAuthor`]
 //! supplies the steps in which a delivery differs.

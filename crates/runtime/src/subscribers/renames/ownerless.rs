@@ -44,7 +44,7 @@ pub struct OwnerlessSubscriber {
 pub(crate) struct ForeignCursors {
     /// Not all of these are ownerless: under balanced execution, subscribers run on any node, so a peer may run some of
     /// them.
-    subscribers: Mutex<Vec<OwnerlessSubscriber>>,
+    pub(crate) subscribers: Mutex<Vec<OwnerlessSubscriber>>,
 }
 
 impl SubscriberAdmin<'_> {
@@ -137,7 +137,7 @@ impl Subscriptions {
 }
 
 impl OwnerlessSubscriber {
-    fn finding(&self) -> Finding {
+    pub(crate) fn finding(&self) -> Finding {
         let Self { name, dead_letters, parked, .. } = self;
         let is_cluster_wide = self.each == Each::Cluster;
         let each = if is_cluster_wide { "cluster" } else { "node" };
@@ -178,7 +178,7 @@ pub(crate) async fn recorded_subscribers(journal: &dyn Journal) -> Result<Vec<St
 }
 
 /// Reads the subscribers that have a cursor in the journal, except those whose name `is_excluded`.
-async fn read_subscribers_except(
+pub(super) async fn read_subscribers_except(
     journal: &dyn Journal,
     is_excluded: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<OwnerlessSubscriber>, Fault> {
