@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use catga_operator_api::applications::{HandOver, Importer, Lost, LostBy, LostJob};
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
-use serde_json::Value;
 
 use crate::client::Call;
-use crate::node::rejection;
 use crate::operator::{Target, encoded};
-use crate::output::{items, printable, quoted, table_of, text};
+use crate::output::{Row, printable, quoted, row, table_of};
 use crate::{Done, OutputFormat, Program, backups};
 
 /// How long a list of losses may take. It reads the histories of both sides since a backup.
@@ -64,31 +63,30 @@ pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: 
     match command {
         ImportsCommand::Lost { application } => {
             let mut operator = target.connect_with(LIST_TIMEOUT).await?;
-            let lost = operator.get(&path(&application, "lost")).await?;
-            target.output.write(&lost, || losses(&application, &lost))
+            let lost = operator.get::<Lost>(&path(&application, "lost")).await?;
+            target.output.write(&lost.json, || losses(&application, &lost))
         }
         ImportsCommand::Resume { application } => {
             let mut operator = target.connect_with(LIST_TIMEOUT).await?;
             // Nothing counts the copied effects after the resume, whose response may not arrive.
             if target.output.format == OutputFormat::Text {
-                let lost = operator.get(&path(&application, "lost")).await?;
-                target.output.write(&lost, || losses(&application, &lost))?;
+                let lost = operator.get::<Lost>(&path(&application, "lost")).await?;
+                target.output.write(&lost.json, || losses(&application, &lost))?;
             }
             let call = Call::post(path(&application, "resume"), &());
             let answer = operator.request(call, StatusCode::OK).await?;
-            let lost = answer.json().ok_or_else(|| rejection(&answer))?;
-            target.output.write(&lost, || format!("the import of {application} is resumed"))
+            let lost = answer.reply::<Lost>()?;
+            target.output.write(&lost.json, || format!("the import of {application} is resumed"))
         }
         ImportsCommand::HandOver { application, with_sends } => {
             let query: Vec<_> =
-                with_sends.iter().map(|it| format!("withSends={}", encoded(it))).collect();
+                with_sends.iter().map(|prefix| format!("withSends={}", encoded(prefix))).collect();
             let call =
                 Call::post(format!("{}?{}", path(&application, "hand-over"), query.join("&")), &());
             let mut operator = target.connect_with(backups::TIMEOUT).await?;
             let answer = operator.request(call, StatusCode::CREATED).await?;
-            let moved = answer.value();
-            let dir = moved["backupDir"].as_str().ok_or_else(|| rejection(&answer))?;
-            target.output.write(&moved, || next_steps(program, &application, dir, &moved))
+            let moved = answer.reply::<HandOver>()?;
+            target.output.write(&moved.json, || next_steps(program, &application, &moved))
         }
     }
 }
@@ -96,7 +94,8 @@ pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: 
 pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
     match command {
         ExportsCommand::List => {
-            target.list("/cluster/importers", "importers", &["application", "position"]).await
+            let row = |importer: &Importer| row!(importer; application, position);
+            target.list("/cluster/importers", "importers", row).await
         }
         ExportsCommand::Remove { name } => {
             let call = Call::delete(format!("/cluster/importers/{}", encoded(&name)));
@@ -105,15 +104,13 @@ pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
     }
 }
 
-fn next_steps(program: &Program, application: &str, dir: &str, moved: &Value) -> String {
-    let number = &moved["backup"]["number"];
+fn next_steps(program: &Program, application: &str, moved: &HandOver) -> String {
+    let HandOver { sagas, sends, .. } = moved;
+    let number = moved.backup.number;
     let name = &program.name;
-    let dir = quoted(dir);
-    let sagas = &moved["sagas"];
-    let sends = &moved["sends"];
-    let left = items(&moved["namedSendsLeft"]);
-    let left: Vec<_> = left.iter().map(|it| format!("  {}\n", printable(text(it)))).collect();
-    let left = match left.concat() {
+    let dir = quoted(&moved.backup_dir);
+    let left = moved.named_sends_left.iter().map(|job| format!("  {}\n", printable(job)));
+    let left = match left.collect::<String>() {
         names if names.is_empty() => names,
         names => format!(
             "named sends that stay here, and that {application} cannot replace or remove (up to 100):\n{names}"
@@ -128,50 +125,50 @@ fn next_steps(program: &Program, application: &str, dir: &str, moved: &Value) ->
     )
 }
 
-fn losses(application: &str, lost: &Value) -> String {
-    let jobs = items(&lost["jobs"]);
+fn losses(application: &str, lost: &Lost) -> String {
+    let jobs = &lost.jobs;
     let mut lines = vec![
         format!("what restores have broken in the calls with {application}, without direct calls:"),
-        format!("copied effects: {}", lost["copiedEffects"]),
+        format!("copied effects: {}", lost.copied_effects),
         format!("sends and steps: {}", jobs.len()),
     ];
     if !jobs.is_empty() {
         lines.push(table_of_jobs(jobs));
     }
-    let undecided = items(&lost["undecided"]);
+    let undecided = &lost.undecided;
     if !undecided.is_empty() {
         lines.push(
             "steps that an open saga may still repeat; ask again when it has ended:".to_owned(),
         );
         lines.push(table_of_jobs(undecided));
     }
-    for gap in items(&lost["gaps"]) {
-        lines.push(format!("INCOMPLETE: {}", printable(text(gap))));
+    for gap in &lost.gaps {
+        lines.push(format!("INCOMPLETE: {}", printable(gap)));
     }
     lines.join("\n")
 }
 
 /// A table of lost jobs, with a block of rows for each restore.
-fn table_of_jobs(jobs: &[Value]) -> String {
-    let columns =
-        ["caller", "callee", "saga", "key", "principal", "job", "command", "at", "position"];
-    let mut restores: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for job in jobs.iter().filter(|job| job.is_object()) {
-        let mut row = job.clone();
-        row["key"] = job["saga"]["key"].clone();
-        row["principal"] = job["saga"]["principal"].clone();
-        row["saga"] = job["saga"]["command"].clone();
-        row["job"] = Value::from(match job["send"].as_str() {
+fn table_of_jobs(jobs: &[LostJob]) -> String {
+    let mut restores: BTreeMap<String, Vec<Row>> = BTreeMap::new();
+    for job in jobs {
+        let step = job.step.unwrap_or_default();
+        let what = match &job.send {
             Some(name) => format!("send {name}"),
-            None if job["isCompensation"] == true => format!("compensation {}", job["step"]),
-            None => format!("step {}", job["step"]),
-        });
-        let side = text(&job["lostBy"]);
-        let lost_after = text(&job["lostAfter"]);
-        let heading = printable(&format!("lost by the {side}, after its position {lost_after}:"));
-        restores.entry(heading).or_default().push(row);
+            None if job.is_compensation => format!("compensation {step}"),
+            None => format!("step {step}"),
+        };
+        let saga = job.saga.as_ref();
+        let side = if job.lost_by == LostBy::Caller { "caller" } else { "callee" };
+        let heading = format!("lost by the {side}, after its position {}:", job.lost_after);
+        restores.entry(heading).or_default().push(row!(job;
+            caller, callee,
+            saga: saga.map(|saga| &saga.command),
+            key: saga.map(|saga| &saga.key),
+            principal: saga.map(|saga| &saga.principal),
+            job: what, command, at, position,
+        ));
     }
-    let blocks =
-        restores.iter().map(|(heading, rows)| format!("{heading}\n{}", table_of(rows, &columns)));
+    let blocks = restores.iter().map(|(heading, rows)| format!("{heading}\n{}", table_of(rows)));
     blocks.collect::<Vec<_>>().join("\n")
 }

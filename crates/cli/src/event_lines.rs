@@ -119,7 +119,7 @@ impl ExportLines {
         let mut left_out = Vec::new();
         while let Some(query) = range {
             let path = format!("/cluster/history/export?decrypt={}{query}", self.decrypt);
-            let page: ExportedPage = serde_json::from_value(node.get(&path).await?)?;
+            let page = node.get::<ExportedPage>(&path).await?.body;
             file.write_all(page.lines.as_bytes()).map_err(failed)?;
             events += page.lines.lines().count();
             page.add_left_out(&mut left_out);

@@ -2,13 +2,14 @@
 //!
 //! The server serializes these types, and the command line reads them. The OpenAPI document and the types of the
 //! dashboard are derived from them. During a rollout the reader may be another release than the server, so no type
-//! rejects a field that it does not know.
-//! For the same reason a state is a `String`, and a new field is an `Option` or has `#[serde(default)]`.
+//! rejects a field or a state that it does not know, and a new field is an `Option` or has `#[serde(default)]`.
 
+pub mod applications;
 pub mod backups;
 pub mod catalog;
 pub mod dead_letters;
 pub mod designer;
+pub mod event_lines;
 pub mod health;
 pub mod history;
 pub mod jobs;

@@ -34,6 +34,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use catga_host::{BoxFuture, Task};
+pub use catga_operator_api::applications::{Lost, LostBy, LostJob};
 
 pub use self::exports::export::Export;
 pub use self::exports::handle::{APPLICATION_PREFIX, Exports};
@@ -42,8 +43,6 @@ pub(crate) use self::imports::dispatch::{Callee, ImportDispatch, is_command, pas
 pub use self::imports::handle::ImportHandle;
 pub(crate) use self::imports::import::{CheckedImport, ImportOptions, bad_import};
 pub use self::imports::import::{Import, NoMessages};
-pub use self::imports::lost_jobs::{LostBy, LostJob};
-pub use self::imports::resume::Lost;
 pub(crate) use self::metrics::ApplicationMetrics;
 use self::shards::OwnShard;
 use crate::StartFault;

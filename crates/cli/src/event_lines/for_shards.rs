@@ -11,6 +11,7 @@ use catga::applications::{LeftBehind, ShardExport, Shards};
 use catga::history::{ExportRange, ExportSource, ExportedPage, HistoryCursor};
 use catga::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use catga_operator_api::List;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tempfile::NamedTempFile;
@@ -193,20 +194,12 @@ impl ExportSource for NodeApi {
     }
 
     fn left_behind(&mut self, end: HistoryCursor) -> BoxFuture<'_, Result<Vec<LeftBehind>, Fault>> {
-        #[derive(serde::Deserialize)]
-        struct Reply {
-            items: Vec<LeftBehind>,
-        }
-
         let path = format!("/cluster/history/export/left-behind?before={end}");
-        Box::pin(async move { Ok(read::<Reply>(self, path).await?.items) })
+        Box::pin(async move { Ok(read::<List<LeftBehind>>(self, path).await?.items) })
     }
 }
 
 async fn read<T: DeserializeOwned>(node: &mut NodeApi, path: String) -> Result<T, Fault> {
-    let reply =
-        node.get(&path).await.map_err(|error| fault_of(error, FaultCode::DependencyUnavailable))?;
-    serde_json::from_value(reply).map_err(|error| {
-        Fault::internal(format!("cannot decode the response to GET {path}: {error}"))
-    })
+    let reply = node.get(&path).await;
+    Ok(reply.map_err(|error| fault_of(error, FaultCode::DependencyUnavailable))?.body)
 }

@@ -1,15 +1,15 @@
 //! Resumes imports, hands a module over to one, and lists and removes the applications that copy events.
 
 use axum::http::{Method, StatusCode};
-use serde::Serialize;
+use catga_operator_api::List;
+use catga_operator_api::applications::{HandOver, Importer};
 
-use super::backup::{BackupDirectory, BackupMade};
+use super::backup::{BackupDirectory, backup_reply};
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::response::reply::own_json;
 use crate::schema::built_in::named;
-use crate::schema::json::object;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
     (LOST, |it| Box::pin(lost(it))),
@@ -25,8 +25,8 @@ const LOST: BuiltIn = BuiltIn {
     summary: "Shows what this application or an imported one has lost, such as by a restore",
     role: Some(Role::Reader),
     params: &[("application", "The name of the import")],
-    answer: "The lost `jobs`, the `undecided` ones, the `gaps` of these lists, the newly lost `steps`, and the number of lost `copiedEffects`",
-    reply: Reply::Object,
+    answer: "What is lost",
+    reply: Reply::Named(named!(catga_operator_api::applications::Lost, "CatgaLost")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -51,7 +51,8 @@ const HAND_OVER: BuiltIn = BuiltIn {
     summary: "Makes the backup from which a former module starts as the imported application, and moves its jobs there",
     query: &[WITH_SENDS],
     status: "201",
-    answer: "The `backup` and its `backupDir`, the numbers of moved `sagas` and `sends`, and the `namedSendsLeft`",
+    answer: "The backup, and what has moved",
+    reply: Reply::Named(named!(HandOver, "CatgaHandOver")),
     role: None,
     ..LOST
 };
@@ -61,8 +62,8 @@ const IMPORTERS: BuiltIn = BuiltIn {
     name: "ListImporters",
     summary: "Lists the applications that copy events",
     params: &[],
-    answer: "`items`, each with `application` and the `position` up to which it has the events",
-    reply: Reply::Named(named!(Importers, "CatgaImporters")),
+    answer: "The applications, in the order of their names",
+    reply: Reply::Named(named!(List<Importer>, "CatgaImporters")),
     role: Some(Role::Viewer),
     ..LOST
 };
@@ -97,8 +98,10 @@ async fn hand_over(request: &mut AdminRequest) -> Answer {
     let directory = BackupDirectory::of(request)?;
     let backups = directory.backups.clone();
     // The restore may run in another working directory.
-    let dir = std::path::absolute(backups.dir()).ok().filter(|_| backups.objects().is_none());
-    let dir = dir.unwrap_or_else(|| backups.dir().into());
+    let dir = match std::path::absolute(backups.dir()) {
+        Ok(dir) if backups.objects().is_none() => dir,
+        _ => backups.dir().into(),
+    };
     let mut prefixes: Vec<_> = prefixes.iter().map(String::as_str).collect();
     if prefixes == ["none"] {
         prefixes.clear();
@@ -106,34 +109,16 @@ async fn hand_over(request: &mut AdminRequest) -> Answer {
         return directory.answer(Err(error), request);
     }
     let made = import.hand_over(backups, &prefixes).await.map(|moved| {
-        let reply = object! {
-            "backup": BackupMade::from(moved.backup),
-            "backupDir": dir.to_string_lossy(),
-            "sagas": moved.sagas,
-            "sends": moved.sends,
-            "namedSendsLeft": moved.named_sends_left,
+        let reply = HandOver {
+            backup: backup_reply(moved.backup),
+            backup_dir: dir.to_string_lossy().into_owned(),
+            sagas: moved.sagas,
+            sends: moved.sends,
+            named_sends_left: moved.named_sends_left,
         };
         own_json(StatusCode::CREATED, &reply)
     });
     directory.answer(made, request)
-}
-
-/// The applications that copy events.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaImporters))]
-struct Importers {
-    /// In the order of their names.
-    items: Vec<Importer>,
-}
-
-/// An application that copies events. Viewers get all of it.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaImporter))]
-struct Importer {
-    /// Its name.
-    application: String,
-    /// The position up to which it has the events.
-    position: String,
 }
 
 async fn importers(request: &mut AdminRequest) -> Answer {
@@ -141,7 +126,7 @@ async fn importers(request: &mut AdminRequest) -> Answer {
     for (application, position) in request.checked()?.node.exports().importers().await? {
         items.push(Importer { application, position: position.to_string() });
     }
-    found(&Importers { items })
+    found(&List { items })
 }
 
 async fn forget(request: &mut AdminRequest) -> Answer {

@@ -1,13 +1,14 @@
 //! Imports and exports events for the command line. No pass is admitted.
 
 use axum::http::{Method, StatusCode};
-use catga_runtime::{ImportTarget, LeftBehind};
-use serde::Serialize;
+use catga_operator_api::List;
+use catga_runtime::ImportTarget;
 
 use super::parameters::cursor;
 use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::response::reply::json_bytes;
+use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
     (IMPORT, |request| Box::pin(import(request))),
@@ -35,8 +36,8 @@ const EXPORT: BuiltIn = BuiltIn {
         QueryParam::text("before", "The `before` of the former page"),
         QueryParam::flag("decrypt", "Personal data as plain text"),
     ],
-    answer: "A page: `lines`, `leftOut`, `leftBehind`, `before`, and `next` unless it is the last",
-    reply: Reply::Object,
+    answer: "A page",
+    reply: Reply::Named(named!(catga_operator_api::event_lines::ExportedPage, "CatgaExportedPage")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -45,8 +46,11 @@ const LEFT_BEHIND: BuiltIn = BuiltIn {
     name: "CatgaCountLeftBehind",
     summary: "Counts what an export lacks besides events, such as open sagas and sends",
     query: &[QueryParam::text("before", "The `before` of the export; later events count too")],
-    answer: "The `items`, each with its `kind`, `count`, `examples` and `advice`",
-    reply: Reply::Object,
+    answer: "An item for each kind",
+    reply: Reply::Named(named!(
+        List<catga_operator_api::event_lines::LeftBehind>,
+        "CatgaLeftBehindList"
+    )),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -57,7 +61,8 @@ async fn import(request: &mut AdminRequest) -> Answer {
 }
 
 async fn export(request: &mut AdminRequest) -> Answer {
-    let [after, before] = ["after", "before"].map(|name| request.query.one(name, cursor));
+    let after = request.query.one("after", cursor);
+    let before = request.query.one("before", cursor);
     let decrypts = request.query.flag("decrypt");
     let mut export = request.checked()?.node.export_events().between(after, before);
     if decrypts {
@@ -68,12 +73,7 @@ async fn export(request: &mut AdminRequest) -> Answer {
 }
 
 async fn left_behind(request: &mut AdminRequest) -> Answer {
-    #[derive(Serialize)]
-    struct Report {
-        items: Vec<LeftBehind>,
-    }
-
     let before = request.query.one("before", cursor);
     let export = request.checked()?.node.export_events().between(None, before);
-    found(&Report { items: export.besides_events().await? })
+    found(&List { items: export.besides_events().await? })
 }

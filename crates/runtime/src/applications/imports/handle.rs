@@ -7,10 +7,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use catga_host::BoxFuture;
+use catga_operator_api::applications::Lost;
 use catga_vocabulary::{CallSite, Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
 
 use super::lost_jobs;
-use super::resume::{Comparison, Lost, resume};
+use super::resume::{Comparison, resume};
 use crate::applications::CheckedImport;
 use crate::applications::module_move::move_out::{check_named_sends, move_out};
 use crate::applications::shards::people::shard_of;

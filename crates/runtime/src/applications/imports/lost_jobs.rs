@@ -17,58 +17,18 @@ mod by_caller;
 pub(crate) mod query;
 
 use catga_journal::Journal;
+use catga_operator_api::applications::{Lost, LostBy, LostJob};
 use catga_vocabulary::{Fault, Offset, Position, Timestamp};
-use serde::{Deserialize, Serialize};
 
-use super::resume::Lost;
 use crate::calls::receipt::{self, FoundReceipt, ReceiptScan};
 use crate::calls::{Calls, Link};
-use crate::sagas::{SagaName, last_answer, saga_named};
+use crate::sagas::{last_answer, saga_named};
 
 /// The most jobs that one search finds. A journal that was lost without a backup could have years of them.
 const JOBS_MAX: usize = 100_000;
 
 /// How many effects [`last_seen`] reads at most.
 const LOOK_BACK: u64 = 100_000;
-
-/// A send, a step or a compensation between two applications, which one of them has lost in a restore.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct LostJob {
-    /// The side that no longer has the job.
-    pub lost_by: LostBy,
-    /// The shard that has the saga or has made the send; `None` for this application if it is no shard.
-    pub caller: Option<String>,
-    /// The application that has run the command.
-    pub callee: String,
-    /// The saga of a step or a compensation.
-    pub saga: Option<SagaName>,
-    /// The index of the step within its run.
-    pub step: Option<u32>,
-    /// True for the compensation of that step.
-    pub is_compensation: bool,
-    /// The name of a send.
-    pub send: Option<String>,
-    /// The command that was called. It is `None` for a step that the callee has lost, whose saga shows it.
-    pub command: Option<String>,
-    /// The effect of the job on the side that still has it. `history causes` shows what belongs to that effect.
-    pub position: Position,
-    /// The time of that effect.
-    pub at: Timestamp,
-    /// The position after which the other side has lost its journal. It tells the jobs of two restores apart.
-    pub lost_after: Position,
-}
-
-/// The side of a call that has lost a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum LostBy {
-    /// The callee has the effect of the command, and the caller has lost the saga or the send.
-    Caller,
-    /// The caller has recorded the job as done, and the callee has lost its effect.
-    Callee,
-}
 
 /// What all jobs have in common that one side of `link` has lost in one restore.
 struct Loss<'a> {

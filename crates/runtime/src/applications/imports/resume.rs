@@ -6,36 +6,15 @@
 //! `imports lost` lists the losses, and `imports resume` stores them and records the new incarnation.
 
 use catga_host::BoxFuture;
+use catga_operator_api::applications::Lost;
 use catga_vocabulary::Fault;
-use serde::Serialize;
 
-use super::lost_jobs::{LostJob, by_callee};
+use super::lost_jobs::by_callee;
 use crate::applications::CheckedImport;
 use crate::applications::copies::resumption::Resumption;
 use crate::calls::{Calls, ImportRecord};
 use crate::command::commit::Writes;
-use crate::sagas::LostStep;
 use crate::scheduler::conflicts::Conflicts;
-
-/// The work that this application or an imported one has lost, for example by a restore. Direct calls are not listed,
-/// since they leave no record in the caller.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct Lost {
-    /// The sends, steps and compensations that only one side still has, from all restores of either side.
-    pub jobs: Vec<LostJob>,
-    /// The steps that a callee has run for a saga which its restored caller still has, and which has not got that far
-    /// again. Such a step becomes one of `jobs` if the saga ends without it.
-    pub undecided: Vec<LostJob>,
-    /// Why `jobs` may be incomplete, such as a shard that is down. Empty if the list is complete.
-    pub gaps: Vec<String>,
-    /// The steps and compensations whose answers the imported application has lost since the last
-    /// [`resume`](crate::ImportHandle::resume), up to 10,000. Prefer `jobs`.
-    pub steps: Vec<LostStep>,
-    /// The number of lost effects whose events this application had already copied.
-    pub copied_effects: u64,
-}
 
 /// The result of comparing this journal with the present journal of a callee.
 pub(super) struct Comparison {

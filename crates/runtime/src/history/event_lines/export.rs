@@ -4,8 +4,8 @@
 //! The first page fixes where the export ends, so the export finishes even if commands keep recording events. Each
 //! event is written in its current schema. Events that are not portable are left out, and their names are reported.
 
+pub use catga_operator_api::event_lines::ExportedPage;
 use catga_vocabulary::{Boundary, Decryption, Fault, PersonalForm, RecordedEvent};
-use serde::{Deserialize, Serialize};
 
 use super::batch::LINES_MAX;
 use super::event_types::{EventJson, EventType};
@@ -30,32 +30,6 @@ pub struct EventExport {
     decrypts: bool,
     /// The names of the events that were left out so far, because they are not portable.
     left_out: Vec<String>,
-}
-
-/// A page of an export.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ExportedPage {
-    /// The lines of the page, each with its line feed.
-    pub lines: String,
-    /// The names of the events in this page's range that are not portable.
-    left_out: Vec<String>,
-    /// The same events, counted.
-    pub(crate) left_behind: Vec<LeftBehind>,
-    /// The cursor at which the next page begins; `None` after the last page.
-    pub next: Option<String>,
-    /// The cursor at which the export ends.
-    pub before: String,
-}
-
-impl ExportedPage {
-    /// Adds to `names` the names of the events that this page has left out because they are not portable. No name is
-    /// added twice.
-    pub fn add_left_out(&self, names: &mut Vec<String>) {
-        for name in &self.left_out {
-            add_once(names, name);
-        }
-    }
 }
 
 impl EventExport {

@@ -3,31 +3,11 @@
 //! Three parts fill one [`Tally`]. Each page of an export counts the events that are not portable. The export for
 //! shards counts the events that no key places. The node counts everything that is no event, such as open sagas.
 
+pub use catga_operator_api::event_lines::LeftBehind;
 use catga_vocabulary::StreamName;
-use serde::{Deserialize, Serialize};
 
 /// The most examples of one kind.
 const EXAMPLES_MAX: usize = 10;
-
-/// One kind of thing that the new shards will lack, from
-/// [`ShardExport::left_behind`](crate::ShardExport::left_behind).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct LeftBehind {
-    /// Its name, such as `open-sagas`. `docs/recipes/grow-to-shards.md` lists all kinds.
-    pub kind: String,
-    /// How many there are.
-    pub count: u64,
-    /// True if counting has stopped at a limit, so that there may be more. Exported events are counted without one.
-    pub is_partial: bool,
-    /// The names of at most ten.
-    pub examples: Vec<String>,
-    /// True if the shards would lack events or unfinished work, such as the second half of a transfer.
-    pub blocks_move: bool,
-    /// What the loss means, and what to do.
-    pub advice: String,
-}
 
 /// The fixed parts of a [`LeftBehind`].
 pub(crate) struct Kind {
@@ -148,7 +128,7 @@ impl Tally {
         if count > 0 {
             let entry = self.entry(kind);
             entry.count += count;
-            entry.add_example(example);
+            add_example(&mut entry.examples, example);
         }
     }
 
@@ -176,7 +156,7 @@ impl Tally {
             entry.count += other.count;
             entry.is_partial |= other.is_partial;
             for example in &other.examples {
-                entry.add_example(example);
+                add_example(&mut entry.examples, example);
             }
         }
     }
@@ -202,11 +182,9 @@ impl Tally {
     }
 }
 
-impl LeftBehind {
-    fn add_example(&mut self, example: &str) {
-        let is_new = self.examples.iter().all(|known| known != example);
-        if is_new && !example.is_empty() && self.examples.len() < EXAMPLES_MAX {
-            self.examples.push(example.to_owned());
-        }
+fn add_example(examples: &mut Vec<String>, example: &str) {
+    let is_new = examples.iter().all(|known| known != example);
+    if is_new && !example.is_empty() && examples.len() < EXAMPLES_MAX {
+        examples.push(example.to_owned());
     }
 }

@@ -8,13 +8,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use catga_operator_api::applications::Lost;
 use catga_vocabulary::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::{
     JOBS_MAX, Loss, LostBy, LostJob, own_shard, position, query, start_of_search, too_many,
 };
-use crate::applications::imports::resume::Lost;
 use crate::calls::description::Description;
 use crate::calls::receipt::{Direction, ReceiptScan};
 use crate::calls::{Calls, Link};

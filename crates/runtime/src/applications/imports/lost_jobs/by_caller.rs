@@ -13,12 +13,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use catga_journal::{Journal, Survives};
+use catga_operator_api::applications::Lost;
 use catga_vocabulary::{Fault, Position, payload_hash};
 
 use super::{
     JOBS_MAX, Loss, LostBy, last_seen, own_shard, position, query, start_of_search, too_many,
 };
-use crate::applications::imports::resume::Lost;
 use crate::calls::receipt::{Direction, FoundReceipt, IN_MEMORY, ReceiptScan};
 use crate::calls::{Calls, Link};
 use crate::command::lineage::Lineage;

@@ -3,12 +3,12 @@
 //! A caller learns only about its own jobs. Only another shard may ask for [`Topic::List`].
 
 use bytes::Bytes;
+use catga_operator_api::applications::Lost;
 use catga_vocabulary::{Fault, NO_CONTEXT, Position};
 use prost::{Enumeration, Message};
 use serde::{Deserialize, Serialize};
 
 use super::{LostJob, add_own, by_callee};
-use crate::applications::imports::resume::Lost;
 use crate::calls::receipt::{Direction, FoundReceipt, ReceiptScan};
 use crate::calls::{Calls, ImportRecord, Link, Repeat, request};
 

@@ -8,8 +8,8 @@
 //! `billing` has run.
 
 use catga_journal::{Filter, Journal};
+pub use catga_operator_api::applications::LostStep;
 use catga_vocabulary::{Fault, Offset, Position, Timestamp, payload_hash};
-use serde::Serialize;
 
 use crate::base::race::yield_now;
 use crate::calls::receipt::Receipt;
@@ -20,25 +20,6 @@ use crate::sagas::{PREFIX, SagaId};
 
 /// The number of `Settled` events in one read.
 const PAGE_EVENTS: usize = 1000;
-
-/// A step or a compensation that has run in another application, which no longer has its effect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct LostStep {
-    /// The command of the saga.
-    pub command: String,
-    /// The key of the saga.
-    pub key: String,
-    /// The caller to whom the key belongs.
-    pub principal: Option<String>,
-    /// The index of the step within its run.
-    pub step: u32,
-    /// True if the step's compensation is lost, and false if the step itself is.
-    pub is_compensation: bool,
-    /// When the saga got the answer.
-    pub at: Timestamp,
-}
 
 /// A [`LostStep`], with what the list of lost work items needs in addition.
 pub(crate) struct FoundStep {
