@@ -16,6 +16,7 @@ use crate::config::ConfigCommand;
 use crate::enroll::Enroll;
 use crate::events::EventsCommand;
 use crate::history::HistoryCommand;
+use crate::jobs::SendsCommand;
 use crate::join_token::TokenCommand;
 use crate::keys::KeysCommand;
 use crate::letters::LettersCommand;
@@ -28,7 +29,6 @@ use crate::people::PeopleCommand;
 use crate::performance::PerformanceCommand;
 use crate::sagas::SagasCommand;
 use crate::schedules::SchedulesCommand;
-use crate::sends::SendsCommand;
 use crate::subscribers::SubscribersCommand;
 
 /// A command of an operator, which clap has parsed. A program uses it as its subcommand, or flattens it into its own.

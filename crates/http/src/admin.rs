@@ -13,6 +13,7 @@ mod gate;
 pub(crate) mod health;
 mod history;
 mod incident;
+mod jobs;
 mod leases;
 mod letters;
 mod monitoring;
@@ -26,7 +27,6 @@ mod request;
 mod resume;
 mod sagas;
 mod schedules;
-mod sends;
 mod subscribers;
 #[cfg(test)]
 mod tests;
@@ -175,7 +175,7 @@ static UNRESERVED: &[&[AdminRoute]] = &[
     performance::ROUTES,
     catalog::ROUTES,
     monitoring::ROUTES,
-    sends::ROUTES,
+    jobs::ROUTES,
     schedules::ROUTES,
     pauses::ROUTES,
     applications::ROUTES,

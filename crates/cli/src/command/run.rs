@@ -16,7 +16,7 @@ use crate::output::{row, write_lines};
 use crate::passes::{self, PassesCommand};
 use crate::{
     Done, Output, Program, applications, backups, call, certificates, enroll, history, inspect,
-    join_token, keys, letters, people, performance, sagas, schedules, sends, status, subscribers,
+    jobs, join_token, keys, letters, people, performance, sagas, schedules, status, subscribers,
 };
 
 impl Command {
@@ -135,7 +135,7 @@ impl Operation {
             Self::Subscribers { target, command } => subscribers::run(command, &target).await,
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::History { target, command } => history::run(command, &target).await,
-            Self::Sends { target, command } => sends::run(command, &target).await,
+            Self::Sends { target, command } => jobs::run(command, &target).await,
             Self::Schedules { target, command } => schedules::run(command, &target).await,
             Self::Leases { target, paging } => {
                 let path = format!("/cluster/leases?{}", paging.query());

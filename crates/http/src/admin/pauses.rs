@@ -6,8 +6,8 @@ use catga_operator_api::pauses::PausedWork;
 use catga_runtime::{Pausable, Pause};
 use catga_vocabulary::{Fault, FaultCode};
 
+use super::jobs;
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
-use super::sends;
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
@@ -56,7 +56,7 @@ const RUN: BuiltIn = BuiltIn {
     name: "RunBackgroundWork",
     summary: "Runs a schedule, the retries of a subscriber, or one send now",
     params: &[KIND, ("name", "The name of the schedule, the subscriber or the send")],
-    query: &[sends::NAME, sends::TENANT, sends::VERSION],
+    query: &[jobs::NAME, jobs::TENANT, jobs::VERSION],
     ..PAUSE
 };
 
@@ -88,13 +88,13 @@ async fn resume(request: &mut AdminRequest) -> Answer {
 async fn run(request: &mut AdminRequest) -> Answer {
     let kind = kind(request)?;
     if kind != Pausable::Sends {
-        let name = sends::name(request);
+        let name = jobs::name(request);
         return done(request.checked()?.node.pauses().run_now(kind, &name).await);
     }
-    let version = sends::version(request);
-    let name = sends::listed_name(request).await?;
+    let version = jobs::version(request);
+    let name = jobs::listed_name(request).await?;
     let node = &request.node;
-    done(node.sends().run_now(&sends::changed_name(node, name, version).await?, version).await)
+    done(node.sends().run_now(&jobs::changed_name(node, name, version).await?, version).await)
 }
 
 fn kind(request: &AdminRequest) -> Result<Pausable, Fault> {
