@@ -1,5 +1,5 @@
 //! The routes about the node itself. The probes and the status are on each server. The routes for operators (members,
-//! backups, dead letters, personal data, the history, subscribers, sagas, sends, schedules, leases and imports) exist
+//! backups, dead letters, personal data, the history, subscribers, sagas, jobs, schedules, leases and imports) exist
 //! only with an admin token or an operator grant.
 
 mod applications;
@@ -114,7 +114,7 @@ pub(crate) fn routers(
             let operation = &route.0;
             let state = Arc::clone(&state);
             let handler =
-                Handler::new(move |it| Box::pin(request::serve(route, state.clone(), it)));
+                Handler::new(move |given| Box::pin(request::serve(route, state.clone(), given)));
             router = router.route(operation.path, gate::guarded(handler, operation, &guard));
         }
         router
@@ -186,10 +186,10 @@ static UNRESERVED: &[&[AdminRoute]] = &[
 ];
 
 const ROUTES: &[AdminRoute] = &[
-    (REMOVE, |it| Box::pin(remove(it))),
-    (PROMOTE, |it| Box::pin(promote(it))),
-    (LEAD, |it| Box::pin(lead(it))),
-    (backup::OPERATION, |it| Box::pin(backup::back_up(it))),
+    (REMOVE, |request| Box::pin(remove(request))),
+    (PROMOTE, |request| Box::pin(promote(request))),
+    (LEAD, |request| Box::pin(lead(request))),
+    (backup::OPERATION, |request| Box::pin(backup::back_up(request))),
 ];
 
 const REMOVE: BuiltIn = BuiltIn {

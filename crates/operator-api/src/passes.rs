@@ -17,6 +17,7 @@ pub struct Pass {
     pub name: String,
     /// What its holder may do.
     pub role: Role,
+    /// When it stops working.
     #[cfg_attr(feature = "schemas", schema(value_type = String, format = DateTime))]
     pub expires_at: Timestamp,
     /// True if it was created without a quorum, and works only at this node.

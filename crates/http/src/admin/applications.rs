@@ -12,11 +12,11 @@ use crate::response::reply::own_json;
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (LOST, |it| Box::pin(lost(it))),
-    (RESUME, |it| Box::pin(resume(it))),
-    (HAND_OVER, |it| Box::pin(hand_over(it))),
-    (IMPORTERS, |it| Box::pin(importers(it))),
-    (FORGET, |it| Box::pin(forget(it))),
+    (LOST, |request| Box::pin(lost(request))),
+    (RESUME, |request| Box::pin(resume(request))),
+    (HAND_OVER, |request| Box::pin(hand_over(request))),
+    (IMPORTERS, |request| Box::pin(importers(request))),
+    (FORGET, |request| Box::pin(forget(request))),
 ];
 
 const LOST: BuiltIn = BuiltIn {

@@ -16,10 +16,10 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (LIST, |it| Box::pin(list(it))),
-    (SHOW, |it| Box::pin(show(it))),
-    (RETRY, |it| Box::pin(retry(it))),
-    (DISCARD, |it| Box::pin(discard(it))),
+    (LIST, |request| Box::pin(list(request))),
+    (SHOW, |request| Box::pin(show(request))),
+    (RETRY, |request| Box::pin(retry(request))),
+    (DISCARD, |request| Box::pin(discard(request))),
 ];
 
 const BY_TIME: QueryParam = QueryParam::flag(

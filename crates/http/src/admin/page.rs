@@ -93,7 +93,7 @@ fn file(all: &[Prepared], path: &str, request: &HeaderMap) -> Response {
     let tag = prepared.tag.get_or_init(|| format!("\"{:016x}\"", xxh3_64(bytes)));
     // Weak, since both encodings have it.
     let headers = (HEADERS, [(ETAG, format!("W/{tag}"))]);
-    let mut known = request.get_all(IF_NONE_MATCH).iter().filter_map(|it| it.to_str().ok());
+    let mut known = request.get_all(IF_NONE_MATCH).iter().filter_map(|tags| tags.to_str().ok());
     if known.any(|tags| tags.contains(tag.as_str())) {
         return (StatusCode::NOT_MODIFIED, headers, ()).into_response();
     }

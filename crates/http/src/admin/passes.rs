@@ -22,10 +22,10 @@ const LIFETIME_OF_CALLERS_MAX: Duration = Duration::from_hours(1);
 const NAME_BYTES_MAX: usize = 100;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (LIST, |it| Box::pin(list(it))),
-    (CREATE, |it| Box::pin(create(it))),
-    (REVOKE, |it| Box::pin(revoke(it))),
-    (LOG_OUT, |it| Box::pin(log_out(it))),
+    (LIST, |request| Box::pin(list(request))),
+    (CREATE, |request| Box::pin(create(request))),
+    (REVOKE, |request| Box::pin(revoke(request))),
+    (LOG_OUT, |request| Box::pin(log_out(request))),
 ];
 
 const LIST: BuiltIn = BuiltIn {

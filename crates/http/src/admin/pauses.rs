@@ -13,10 +13,10 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (LIST, |it| Box::pin(list(it))),
-    (PAUSE, |it| Box::pin(pause(it))),
-    (RESUME, |it| Box::pin(resume(it))),
-    (RUN, |it| Box::pin(run(it))),
+    (LIST, |request| Box::pin(list(request))),
+    (PAUSE, |request| Box::pin(pause(request))),
+    (RESUME, |request| Box::pin(resume(request))),
+    (RUN, |request| Box::pin(run(request))),
 ];
 
 const KIND: (&str, &str) = ("kind", "`schedule`, `subscriber` or `send`");

@@ -9,7 +9,7 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] =
-    &[(ERASE, |it| Box::pin(erase(it))), (ROTATE, |it| Box::pin(rotate(it)))];
+    &[(ERASE, |request| Box::pin(erase(request))), (ROTATE, |request| Box::pin(rotate(request)))];
 
 const REASON: QueryParam = QueryParam::text(
     "reason",

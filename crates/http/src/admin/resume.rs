@@ -1,11 +1,11 @@
-//! Resumes the sagas, sends and schedules of a restored backup.
+//! Resumes the sagas, jobs and schedules of a restored backup.
 
 use axum::http::Method;
 
 use super::request::{AdminRequest, AdminRoute, Answer, done};
 use crate::openapi::document::BuiltIn;
 
-pub(super) const ROUTES: &[AdminRoute] = &[(RESUME, |it| Box::pin(resume(it)))];
+pub(super) const ROUTES: &[AdminRoute] = &[(RESUME, |request| Box::pin(resume(request)))];
 
 const RESUME: BuiltIn = BuiltIn {
     method: Method::POST,

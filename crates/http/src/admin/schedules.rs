@@ -11,7 +11,7 @@ use crate::openapi::document::{BuiltIn, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] =
-    &[(LIST, |it| Box::pin(list(it))), (REMOVE, |it| Box::pin(remove(it)))];
+    &[(LIST, |request| Box::pin(list(request))), (REMOVE, |request| Box::pin(remove(request)))];
 
 const LIST: BuiltIn = BuiltIn {
     path: "/cluster/schedules",

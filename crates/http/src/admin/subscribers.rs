@@ -14,11 +14,11 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (LIST, |it| Box::pin(list(it))),
-    (REMOVE, |it| Box::pin(remove(it))),
-    (HAND_OVER, |it| Box::pin(hand_over(it))),
-    (RESUME, |it| Box::pin(resume(it))),
-    (SKIP, |it| Box::pin(skip(it))),
+    (LIST, |request| Box::pin(list(request))),
+    (REMOVE, |request| Box::pin(remove(request))),
+    (HAND_OVER, |request| Box::pin(hand_over(request))),
+    (RESUME, |request| Box::pin(resume(request))),
+    (SKIP, |request| Box::pin(skip(request))),
 ];
 
 /// By these words the dashboard tells an ended pause from other conflicts. Never change them.

@@ -21,7 +21,7 @@ use crate::base::program::program;
 use crate::openapi::document::{BuiltIn, Reply};
 use crate::schema::built_in::named;
 
-pub(super) const ROUTES: &[AdminRoute] = &[(WHO_AM_I, |it| Box::pin(show(it)))];
+pub(super) const ROUTES: &[AdminRoute] = &[(WHO_AM_I, |request| Box::pin(show(request)))];
 
 const WHO_AM_I: BuiltIn = BuiltIn {
     path: "/cluster/whoami",
