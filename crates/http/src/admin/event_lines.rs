@@ -2,6 +2,7 @@
 
 use axum::http::{Method, StatusCode};
 use catga_operator_api::List;
+use catga_operator_api::event_lines::{ExportedPage, LeftBehind};
 use catga_runtime::ImportTarget;
 
 use super::parameters::cursor;
@@ -37,7 +38,7 @@ const EXPORT: BuiltIn = BuiltIn {
         QueryParam::flag("decrypt", "Personal data as plain text"),
     ],
     answer: "A page",
-    reply: Reply::Named(named!(catga_operator_api::event_lines::ExportedPage, "CatgaExportedPage")),
+    reply: Reply::Named(named!(ExportedPage, "CatgaExportedPage")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -47,10 +48,7 @@ const LEFT_BEHIND: BuiltIn = BuiltIn {
     summary: "Counts what an export lacks besides events, such as open sagas and sends",
     query: &[QueryParam::text("before", "The `before` of the export; later events count too")],
     answer: "An item for each kind",
-    reply: Reply::Named(named!(
-        List<catga_operator_api::event_lines::LeftBehind>,
-        "CatgaLeftBehindList"
-    )),
+    reply: Reply::Named(named!(List<LeftBehind>, "CatgaLeftBehindList")),
     ..BuiltIn::FOR_OPERATORS
 };
 

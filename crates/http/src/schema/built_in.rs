@@ -20,7 +20,7 @@ pub(crate) struct Named {
 macro_rules! named {
     ($list:ident<$item:ty>, $name:literal) => {
         $crate::schema::built_in::Named {
-            name: $name,
+            name: $crate::schema::built_in::name_of::<$list<$item>>($name),
             #[cfg(test)]
             derived: || {
                 let list = ($name.to_owned(), <$list<$item> as utoipa::PartialSchema>::schema());
@@ -30,13 +30,19 @@ macro_rules! named {
     };
     ($type:ty, $name:literal) => {
         $crate::schema::built_in::Named {
-            name: $name,
+            name: $crate::schema::built_in::name_of::<$type>($name),
             #[cfg(test)]
             derived: $crate::schema::built_in::derived::<$type>,
         }
     };
 }
 pub(crate) use named;
+
+/// Returns `name`. By it [`named`] uses its type also outside of tests, so that a route can import that type.
+pub(crate) const fn name_of<T>(name: &'static str) -> &'static str {
+    let _ = std::marker::PhantomData::<T>;
+    name
+}
 
 /// The `wanted` schemas, with those that they refer to.
 pub(crate) fn read(mut wanted: Vec<String>) -> Map<String, Value> {
