@@ -72,7 +72,7 @@ impl HttpCalls {
     /// Sets the API key that names this application at the callee. It is sent as a bearer token.
     pub fn api_key(self, key: impl AsRef<str>) -> Self {
         let key = key.as_ref().trim();
-        let is_valid = !key.is_empty() && key.bytes().all(|it| it.is_ascii_graphic());
+        let is_valid = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
         let authorization = match HeaderValue::try_from(format!("Bearer {key}")) {
             Ok(mut value) if is_valid => {
                 value.set_sensitive(true);

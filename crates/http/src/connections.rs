@@ -226,7 +226,10 @@ impl Connections {
             let Ok(opened) = opened.inspect_err(failed) else { return };
             let is_http2 = opened.is_http2();
             let ReadyConnection { connection, start, is_plain, extensions } = opened;
-            if let Some((_, plain_app)) = tls.filter(|_| is_plain && !permit.is_spare) {
+            if let Some((_, plain_app)) = tls
+                && is_plain
+                && !permit.is_spare
+            {
                 app = plain_app;
             }
             let phase = Arc::<RequestPhase>::default();

@@ -306,7 +306,8 @@ pub(crate) async fn observe(observer: Arc<Observer>, request: Request, next: Nex
     if !response.headers().contains_key(&POSITION) {
         set_position(&mut response, observer.node.position());
     }
-    info.trace = info.trace.or(response.extensions().get::<RequestTrace>().map(|it| it.0.trace_id));
+    info.trace =
+        info.trace.or(response.extensions().get::<RequestTrace>().map(|trace| trace.0.trace_id));
     metrics.record(&mut response, started, &info);
     response
 }
@@ -324,7 +325,7 @@ pub(crate) async fn observe_layers(
     let path = request.extensions().get::<MatchedPath>().cloned();
     let has_credential = ["cookie", "authorization", "x-api-key"]
         .into_iter()
-        .any(|it| request.headers().contains_key(it));
+        .any(|name| request.headers().contains_key(name));
     let (request, admission) = recheck.remember(request);
     let response = FAULT_TEXTS.scope(observer.node.fault_texts(), next.run(request));
     let route = path.as_ref().map_or("none", MatchedPath::as_str);

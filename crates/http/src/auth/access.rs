@@ -86,8 +86,8 @@ impl Access {
         self.callers.as_ref().map_or(Tenants::Never, Callers::tenants)
     }
 
-    /// Keeps caches from giving the response for a guest to a caller. `Vary` alone would not do, since many shared
-    /// caches ignore it. Nor would `private`, since a guest logs in with the same browser.
+    /// Keeps caches from giving a guest's response to a caller. `private` stops shared caches, of which many ignore
+    /// `Vary`. `Vary` stops the cache of the browser in which the guest logs in.
     pub(crate) fn vary_by_credential(&self, response: &mut Response) {
         if let Some(callers) = &self.callers {
             response.headers_mut().append(VARY, callers.vary());

@@ -55,7 +55,7 @@ trait Verifier: Send + Sync + 'static {
     /// Describes the expected credential, for a client that sent none. Verifiers of one kind have the same text.
     fn expected(&self) -> &str;
 
-    /// The rules by which it takes a credential as its own, if they are fixed. They may hide a later verifier of its kind.
+    /// Which credentials it accepts, if that is fixed. The start compares these to find an unreachable verifier.
     fn selection(&self) -> Option<Selection> {
         None
     }
@@ -138,7 +138,7 @@ impl CredentialPlace {
     }
 
     /// Notes in `error` that the wrong credential is a session cookie, if it is.
-    fn blame(self, error: AccessError) -> AccessError {
+    fn mark_cookie(self, error: AccessError) -> AccessError {
         match (self, error) {
             (Self::Cookie(name), AccessError::Unauthenticated(why)) => {
                 AccessError::InvalidCookie(why, name)
@@ -155,7 +155,7 @@ pub(crate) enum Proof {
     Token,
     /// The token in the session cookie of this name.
     Cookie(&'static str),
-    /// Another credential, such as a certificate. The request may still have an `Authorization`, which nobody has checked.
+    /// Another credential, such as a certificate. The request may also have an unchecked `Authorization`.
     Other,
 }
 
@@ -176,13 +176,17 @@ pub(crate) struct Callers {
 impl Callers {
     /// Starts the verifiers, and adds their errors to `faults`.
     pub(crate) fn start(all: Vec<Authentication>, node: &Node, faults: &mut Vec<String>) -> Self {
-        let prefixes: Vec<_> = all.iter().map(|one| one.prefix.as_str()).collect();
+        let prefixes: Vec<_> = all.iter().map(|kind| kind.prefix.as_str()).collect();
         check_missing_prefixes(&prefixes, faults);
         check_given_prefixes(&prefixes, faults);
-        let start = |one: Authentication| (one.start)(node).map(|started| (started, one.prefix));
-        let started = all.into_iter().map(start);
-        let verifiers = started.filter_map(|one| one.map_err(|why| faults.push(why)).ok());
-        let callers = Self { host: Arc::clone(node.host()), verifiers: verifiers.collect() };
+        let mut verifiers = Vec::new();
+        for kind in all {
+            match (kind.start)(node) {
+                Ok(verifier) => verifiers.push((verifier, kind.prefix)),
+                Err(why) => faults.push(why),
+            }
+        }
+        let callers = Self { host: Arc::clone(node.host()), verifiers };
         callers.check_reachable(faults);
         callers
     }
@@ -192,7 +196,7 @@ impl Callers {
         let mut earlier: Vec<Selection> = Vec::new();
         for (verifier, _) in &self.verifiers {
             let Some(selection) = verifier.selection() else { continue };
-            if earlier.iter().any(|it| it.covers(&selection)) {
+            if earlier.iter().any(|earlier| earlier.covers(&selection)) {
                 faults.push(format!(
                     "two `.callers(…)` take {} by the same rules, so the second would get no request; \
                      combine them into one, or put the one that requires more claims first",
@@ -224,7 +228,7 @@ impl Callers {
                 Ok(Found::Caller(principal)) => {
                     let place = verifier.place();
                     let caller =
-                        self.accept(principal, prefix).map_err(|error| place.blame(error))?;
+                        self.accept(principal, prefix).map_err(|error| place.mark_cookie(error))?;
                     return Ok(Some((caller, place.proof(&request.headers))));
                 }
                 Ok(Found::Nothing) => {}
@@ -232,7 +236,7 @@ impl Callers {
                     refused = Some((verifier.expected(), error));
                     throttled = None;
                 }
-                // A verifier that cannot tell now might have accepted the credential.
+                // 503 wins over 401, since this verifier might have accepted the credential.
                 Ok(Found::Refused(error @ AccessError::Unavailable(_))) => {
                     refused = Some((verifier.expected(), error));
                 }
@@ -243,7 +247,7 @@ impl Callers {
                 Ok(Found::OtherAudience(why)) => foreign = Some(why),
                 // A later verifier may know the credential without a costly check.
                 Err(error @ AccessError::RateLimited(..)) => throttled = Some(error),
-                Err(error) => return Err(verifier.place().blame(error)),
+                Err(error) => return Err(verifier.place().mark_cookie(error)),
             }
         }
         if let Some(error) = throttled.or(refused.map(|(_, error)| error)) {
@@ -257,6 +261,7 @@ impl Callers {
         })))
     }
 
+    /// Checks the caller that a verifier has found, and gives its id the `prefix` of that verifier.
     fn accept(&self, mut principal: Principal, prefix: &str) -> Result<Principal, AccessError> {
         principal.check().map_err(AccessError::Unauthenticated)?;
         if principal.until.is_some_and(|until| until.as_millis() <= self.host.wall_ms()) {
@@ -282,13 +287,15 @@ impl Callers {
 
     /// The id of a caller as its credential has it. Prefixes do not overlap, so at most one fits.
     pub(crate) fn without_prefix<'a>(&self, id: &'a str) -> &'a str {
-        let mut prefixes = self.verifiers.iter().map(|(_, it)| it).filter(|it| !it.is_empty());
+        let mut prefixes =
+            self.verifiers.iter().map(|(_, prefix)| prefix).filter(|prefix| !prefix.is_empty());
         prefixes.find_map(|prefix| id.strip_prefix(prefix.as_str())).unwrap_or(id)
     }
 
     /// Tells a client which credentials to send.
     pub(crate) fn advice(&self) -> String {
-        let mut kinds: Vec<_> = self.verifiers.iter().map(|(one, _)| one.expected()).collect();
+        let mut kinds: Vec<_> =
+            self.verifiers.iter().map(|(verifier, _)| verifier.expected()).collect();
         let mut known = HashSet::new();
         kinds.retain(|kind| known.insert(*kind));
         format!("send {}", kinds.join(", or "))
@@ -333,17 +340,21 @@ impl Callers {
     }
 
     pub(crate) fn tenants(&self) -> Tenants {
-        self.verifiers.iter().map(|(one, _)| one.tenants()).max().unwrap_or(Tenants::Never)
+        self.verifiers
+            .iter()
+            .map(|(verifier, _)| verifier.tenants())
+            .max()
+            .unwrap_or(Tenants::Never)
     }
 
     pub(crate) fn reads_certificates(&self) -> bool {
-        self.verifiers.iter().any(|(one, _)| one.reads_certificates())
+        self.verifiers.iter().any(|(verifier, _)| verifier.reads_certificates())
     }
 
     /// The security schemes for OpenAPI, with distinct names.
     pub(crate) fn schemes(&self) -> Vec<(String, SecurityScheme)> {
         let mut schemes: Vec<(String, SecurityScheme)> = Vec::new();
-        for (name, scheme) in self.verifiers.iter().map(|(one, _)| one.scheme()) {
+        for (name, scheme) in self.verifiers.iter().map(|(verifier, _)| verifier.scheme()) {
             let name = match schemes.iter().filter(|(known, _)| known.starts_with(name)).count() {
                 0 => name.to_owned(),
                 earlier => format!("{name}{}", earlier + 1),
@@ -354,7 +365,7 @@ impl Callers {
     }
 
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.verifiers.iter().filter_map(|(one, _)| one.warning())
+        self.verifiers.iter().filter_map(|(verifier, _)| verifier.warning())
     }
 }
 
@@ -370,12 +381,12 @@ fn check_missing_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
 }
 
 fn check_given_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
-    let given: Vec<_> = prefixes.iter().filter(|prefix| !prefix.is_empty()).collect();
+    let given: Vec<_> = prefixes.iter().copied().filter(|prefix| !prefix.is_empty()).collect();
     for (index, prefix) in given.iter().enumerate() {
         if !principal::is_name(prefix) {
             faults.push(format!("the prefix {prefix:?} must be 1 to 255 bytes without blanks"));
         }
-        let overlaps = |other: &&&&str| other.starts_with(**prefix) || prefix.starts_with(***other);
+        let overlaps = |other: &&&str| other.starts_with(*prefix) || prefix.starts_with(**other);
         if let Some(other) = given[..index].iter().find(overlaps) {
             faults.push(format!(
                 "the prefixes `{other}` and `{prefix}` may give the same id to different callers: \

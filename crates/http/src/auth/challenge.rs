@@ -9,7 +9,7 @@ const TEXT_BYTES_MAX: usize = 256;
 /// Clients get a new token after this challenge.
 pub(crate) fn invalid_token(why: &str) -> HeaderValue {
     let why: String =
-        why.chars().filter(|it| *it == ' ' || is_plain(*it)).take(TEXT_BYTES_MAX).collect();
+        why.chars().filter(|char| *char == ' ' || is_plain(*char)).take(TEXT_BYTES_MAX).collect();
     challenge("invalid_token", Some(("error_description", &why)))
 }
 
@@ -17,7 +17,7 @@ pub(crate) fn invalid_token(why: &str) -> HeaderValue {
 pub(crate) fn insufficient_scope(grants: &[String]) -> HeaderValue {
     let scope = grants.join(" ");
     let is_valid =
-        scope.len() <= TEXT_BYTES_MAX && grants.iter().all(|it| it.chars().all(is_plain));
+        scope.len() <= TEXT_BYTES_MAX && grants.iter().all(|grant| grant.chars().all(is_plain));
     challenge("insufficient_scope", is_valid.then_some(("scope", &scope)))
 }
 

@@ -18,7 +18,7 @@ use tower::ServiceExt;
 
 use crate::base::handler::handler;
 
-/// The response behind the layers. No layer takes it for a success, and none refuses with it.
+/// The status of a probe that has passed the layers. It is no success, and no layer refuses with it.
 pub(super) const REACHED: StatusCode = StatusCode::MISDIRECTED_REQUEST;
 
 /// The sender that layers see. It is reserved for documentation, since a layer may trust local addresses.
@@ -31,7 +31,7 @@ const WAIT: Duration = Duration::from_millis(500);
 pub(crate) struct LayerProbe {
     layers: Router,
     routes: Vec<(Method, String)>,
-    /// How many of the routes have let it pass. The next one is tried again: a rate limit may have refused it.
+    /// How many routes the probe has reached. The next route is tried again, since a rate limit may have refused it.
     passed: AtomicUsize,
 }
 
@@ -46,7 +46,7 @@ impl LayerProbe {
         let paths: BTreeSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
         let router = paths
             .into_iter()
-            .fold(Router::new(), |all, path| all.route(path, any(reached.clone())));
+            .fold(Router::new(), |router, path| router.route(path, any(reached.clone())));
         routes.extend(["/", "/metrics"].map(|path| (Method::GET, path.to_owned())));
         Self { layers: layered(router.fallback(reached)), routes, passed: AtomicUsize::new(0) }
     }

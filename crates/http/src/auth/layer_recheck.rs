@@ -1,5 +1,8 @@
 //! Asks the program's tower layers whether they still admit the request of a lasting response.
 //!
+//! The request is sent through the layers again, up to a stand-in for the handler. A *stranger* is that request without
+//! its credentials: it shows whether the layers authenticate at all.
+//!
 //! A rate limit counts each of these requests, so they are paced by time, not sent for each message.
 
 use std::sync::Arc;
@@ -28,7 +31,7 @@ use crate::request::detached::detached;
 use crate::response::sse;
 
 /// How long the admission by layers lasts if they refuse strangers. Otherwise it lasts for [`RECHECK_INTERVAL`].
-const LEASE: Duration = Duration::from_secs(5);
+const ADMISSION_LIFETIME: Duration = Duration::from_secs(5);
 
 const WAIT: Duration = Duration::from_secs(5);
 
@@ -77,20 +80,20 @@ struct State {
     passed_at: Duration,
     /// The request as the layers last passed it on.
     passed: Option<Arc<Parts>>,
-    /// True if the layers refuse even a repetition at once. They take a ticket only once, so no answer means anything.
+    /// True if the layers refuse even an immediate repetition, as with a single-use ticket. No recheck is then possible.
     is_single_use: bool,
-    /// That repetition as the layers passed it on.
+    /// The immediate repetition, as the layers passed it on.
     repeated: Option<Arc<Parts>>,
     /// True once a repetition has got a new value for a cookie.
     has_rotated: bool,
     has_ended: bool,
 }
 
-/// Gets the request that has passed the layers. Its response would not do, since a layer may replace that.
+/// Receives the request that has passed the layers. It cannot be in the response, which a layer may replace.
 #[derive(Clone, Default)]
 struct Reached(Arc<Mutex<Option<Arc<Parts>>>>);
 
-enum Verdict {
+enum Decision {
     Passed(Option<Arc<Parts>>),
     Refused,
     /// A rate limit, an overload or a failure.
@@ -135,23 +138,23 @@ impl LayerRecheck {
     }
 
     /// Also returns the headers of the response.
-    async fn ask(&self, mut request: Parts) -> (Verdict, HeaderMap) {
+    async fn ask(&self, mut request: Parts) -> (Decision, HeaderMap) {
         let reached = Reached::default();
         request.extensions.insert(Recheck);
         request.extensions.insert(reached.clone());
         let call = self.layers.clone().oneshot(Request::from_parts(request, Body::empty()));
         let Ok(Ok(Ok(response))) = timeout(&*self.access.host, WAIT, CatchPanic::new(call)).await
         else {
-            return (Verdict::Undecided, HeaderMap::new());
+            return (Decision::Undecided, HeaderMap::new());
         };
         let passed = reached.0.lock().take();
-        let verdict = match response.status() {
-            status if passed.is_some() || status == REACHED => Verdict::Passed(passed),
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT => Verdict::Undecided,
-            status if status.is_server_error() => Verdict::Undecided,
-            _ => Verdict::Refused,
+        let decision = match response.status() {
+            status if passed.is_some() || status == REACHED => Decision::Passed(passed),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT => Decision::Undecided,
+            status if status.is_server_error() => Decision::Undecided,
+            _ => Decision::Refused,
         };
-        (verdict, response.into_parts().0.headers)
+        (decision, response.into_parts().0.headers)
     }
 }
 
@@ -166,8 +169,8 @@ impl Admission {
         self.state.lock().passed.clone()
     }
 
-    /// The request as the layers passed it on when it was repeated at once. If it lacks the caller, that came from a
-    /// ticket which is spent, and only the first request can tell.
+    /// The request as the layers passed it on when it was repeated at once. If it lacks the caller, the caller came
+    /// from a single-use ticket, and only the original request can be checked.
     pub(crate) fn repeated(&self) -> Option<Arc<Parts>> {
         self.state.lock().repeated.clone()
     }
@@ -179,28 +182,33 @@ impl Admission {
 
     /// True if the layers still admit the request, with the principal that it had in `first`.
     pub(crate) async fn holds_for(&self, first: &Parts) -> bool {
-        self.holds().await
-            && self.server.principal.as_ref().zip(self.passed()).is_none_or(|(principal, now)| {
-                let is_same =
-                    |it: &Parts| principal.read(&it.headers) == principal.read(&first.headers);
-                if is_same(&now) {
-                    self.confirm_caller();
-                    return true;
-                }
-                self.repeated().is_some_and(|it| !is_same(&it))
-            })
+        if !self.holds().await {
+            return false;
+        }
+        let Some((reader, passed)) = self.server.principal.as_ref().zip(self.passed()) else {
+            return true;
+        };
+        let is_same =
+            |request: &Parts| reader.read(&request.headers) == reader.read(&first.headers);
+        if is_same(&passed) {
+            self.confirm_caller();
+            return true;
+        }
+        // If even the immediate repetition lacked the principal, it came from a single-use ticket.
+        self.repeated().is_some_and(|repeated| !is_same(&repeated))
     }
 
     /// Ends server-sent events, whichever route sends them, once the layers refuse the request.
     pub(crate) async fn guard(self: Arc<Self>, response: Response) -> Response {
         let media_type = response.headers().get(CONTENT_TYPE);
-        let has_events =
-            media_type.is_some_and(|it| it.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes()));
+        let has_events = media_type.is_some_and(|media_type| {
+            media_type.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes())
+        });
         if has_events || response.status() == StatusCode::SWITCHING_PROTOCOLS {
             match self.repeat().await {
-                Verdict::Passed(request) => self.state.lock().repeated = request,
-                Verdict::Refused => self.state.lock().is_single_use = true,
-                Verdict::Undecided => {}
+                Decision::Passed(request) => self.state.lock().repeated = request,
+                Decision::Refused => self.state.lock().is_single_use = true,
+                Decision::Undecided => {}
             }
         }
         if !has_events {
@@ -218,9 +226,12 @@ impl Admission {
         let now = self.server.access.host.now();
         let is_due = {
             let state = self.state.lock();
-            let lease =
-                if state.refuses_strangers == Some(false) { RECHECK_INTERVAL } else { LEASE };
-            !state.has_ended && !state.is_single_use && now >= state.asked_at + lease
+            let lifetime = if state.refuses_strangers == Some(false) {
+                RECHECK_INTERVAL
+            } else {
+                ADMISSION_LIFETIME
+            };
+            !state.has_ended && !state.is_single_use && now >= state.asked_at + lifetime
         };
         if is_due {
             // Boxed, so that a waiting stream does not hold the memory of a call.
@@ -230,17 +241,17 @@ impl Admission {
     }
 
     /// Sends the request through the layers again, and reports it if that costs the client a cookie.
-    async fn repeat(&self) -> Verdict {
-        let (verdict, headers) = self.server.ask(self.request.clone()).await;
+    async fn repeat(&self) -> Decision {
+        let (decision, headers) = self.server.ask(self.request.clone()).await;
         let rotated = cookies::rotated(&self.request.headers, &headers);
-        if matches!(verdict, Verdict::Passed(_))
+        if matches!(decision, Decision::Passed(_))
             && !rotated.is_empty()
             && !std::mem::replace(&mut self.state.lock().has_rotated, true)
         {
-            // A cookie that anyone gets begins a session. It may replace one that has expired, or was made up.
+            // If a stranger gets the cookie too, it only begins a new session, and the client has lost nothing.
             let (stranger, fresh) = self.server.ask(self.as_stranger()).await;
-            if !matches!(stranger, Verdict::Undecided)
-                && rotated.iter().any(|name| cookies::set_by(&fresh).all(|it| it.0 != *name))
+            if !matches!(stranger, Decision::Undecided)
+                && rotated.iter().any(|name| cookies::set_by(&fresh).all(|(set, _)| set != *name))
             {
                 let finding = FindingCode::CookieLost.finding(
                     "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
@@ -249,28 +260,31 @@ impl Admission {
                 self.server.access.findings.warn(finding);
             }
         }
-        verdict
+        decision
     }
 
     async fn renew(&self, now: Duration) {
-        let verdict = self.repeat().await;
+        let decision = self.repeat().await;
         let mut refuses_strangers = self.state.lock().refuses_strangers;
-        if refuses_strangers.is_none() && !matches!(verdict, Verdict::Refused) {
+        if refuses_strangers.is_none() && !matches!(decision, Decision::Refused) {
             refuses_strangers = match self.server.ask(self.as_stranger()).await.0 {
-                Verdict::Refused => Some(true),
+                Decision::Refused => Some(true),
                 // The layers are overloaded, so the stranger is tried again.
-                Verdict::Undecided if matches!(verdict, Verdict::Undecided) => None,
+                Decision::Undecided if matches!(decision, Decision::Undecided) => None,
                 _ => Some(false),
             };
         }
         let mut state = self.state.lock();
         state.asked_at = now;
         state.refuses_strangers = refuses_strangers;
-        match verdict {
-            Verdict::Passed(request) => (state.passed_at, state.passed) = (now, request),
-            Verdict::Refused => state.has_ended = true,
+        match decision {
+            Decision::Passed(request) => {
+                state.passed_at = now;
+                state.passed = request;
+            }
+            Decision::Refused => state.has_ended = true,
             // A client must not keep its stream by using up a rate limit in front of the authentication.
-            Verdict::Undecided => {
+            Decision::Undecided => {
                 let is_overdue = now >= state.passed_at + RECHECK_INTERVAL;
                 state.has_ended |= is_overdue && refuses_strangers == Some(true);
             }

@@ -127,8 +127,9 @@ impl Passes {
     /// Lists the passes that work at this node, by their expiry.
     pub(crate) async fn list(&self) -> Result<Vec<Pass>, Fault> {
         let recorded = self.records.list().await?;
-        let mut passes: Vec<_> = recorded.iter().flat_map(|it| self.valid(it, false)).collect();
-        passes.extend(self.local.lock().iter().flat_map(|it| self.valid(it, true)));
+        let mut passes: Vec<_> =
+            recorded.iter().flat_map(|record| self.valid(record, false)).collect();
+        passes.extend(self.local.lock().iter().flat_map(|record| self.valid(record, true)));
         passes.sort_by_key(|pass| pass.expires_at);
         Ok(passes)
     }

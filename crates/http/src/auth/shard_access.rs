@@ -19,7 +19,7 @@ impl ShardAccess {
     /// # Errors
     /// When a secret is too short.
     pub fn new(names: &[String], secrets: &[&str]) -> Result<Self, &'static str> {
-        let secrets: Result<_, _> = secrets.iter().map(|it| AdminToken::new(it)).collect();
+        let secrets: Result<_, _> = secrets.iter().map(|secret| AdminToken::new(secret)).collect();
         let secrets = secrets.map_err(|_| "a secret needs at least 16 bytes")?;
         Ok(Self { names: names.to_vec(), secrets })
     }

@@ -84,7 +84,7 @@ impl Slots {
             if self.host.now() < *began + SLOW_AFTER {
                 return None;
             }
-            // Whoever polls the body has its lock, and may be waiting for ours.
+            // Only `try_lock`: the task that polls the body has its lock, and may be waiting for `transfers`.
             let flow = flow.try_lock()?.take();
             transfers.open.remove(&number);
             flow

@@ -32,7 +32,8 @@ pub(crate) fn preferred(request: &HeaderMap, offers: &[&str]) -> Option<usize> {
 /// True if the client takes a body in gzip.
 pub(crate) fn takes_gzip(request: &HeaderMap) -> bool {
     let weight_of = |names: &[&str]| {
-        let is_named = |item: &&str| names.iter().any(|it| name(item).eq_ignore_ascii_case(it));
+        let is_named =
+            |item: &&str| names.iter().any(|known| name(item).eq_ignore_ascii_case(known));
         list::items(request, ACCEPT_ENCODING).filter(is_named).map(weight).max()
     };
     weight_of(&["gzip", "x-gzip"]).or_else(|| weight_of(&["*"])).is_some_and(|weight| weight > 0)
@@ -63,7 +64,9 @@ fn specificity(range: &str, offer: &str) -> Option<(u8, usize)> {
 /// In thousandths. An invalid weight counts as none.
 fn weight(item: &str) -> u16 {
     let given = parameter(item, "q").and_then(|weight| weight.parse::<f32>().ok());
-    given.filter(|it| (0.0..=1.0).contains(it)).map_or(1000, |it| (it * 1000.0).round() as u16)
+    given
+        .filter(|weight| (0.0..=1.0).contains(weight))
+        .map_or(1000, |weight| (weight * 1000.0).round() as u16)
 }
 
 fn name(item: &str) -> &str {
@@ -75,7 +78,7 @@ fn parameter<'a>(item: &'a str, key: &str) -> Option<&'a str> {
 }
 
 fn parameters(item: &str) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = list::split(item.as_bytes(), b';').skip(1).filter_map(|it| it.split_once('='));
+    let pairs = list::split(item.as_bytes(), b';').skip(1).filter_map(|pair| pair.split_once('='));
     pairs.map(|(key, value)| (key.trim(), value.trim().trim_matches('"')))
 }
 

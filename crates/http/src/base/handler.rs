@@ -50,7 +50,10 @@ pub(crate) async fn path_params(head: &mut Parts) -> Result<RawPathParams, (Stat
 
 /// The last parameter of this name, since the program may nest our routes below one of its own.
 pub(crate) fn path_param(params: &RawPathParams, name: &str) -> String {
-    params.iter().fold("", |found, (it, text)| if it == name { text } else { found }).to_owned()
+    params
+        .iter()
+        .fold("", |found, (given, text)| if given == name { text } else { found })
+        .to_owned()
 }
 
 impl Handler {

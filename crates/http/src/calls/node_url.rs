@@ -32,7 +32,7 @@ impl NodeUrl {
     fn parse(text: &str) -> Result<Self, String> {
         let read = || {
             let url: Uri = text.parse().ok()?;
-            let scheme = url.scheme_str().filter(|it| matches!(*it, "http" | "https"))?;
+            let scheme = url.scheme_str().filter(|scheme| matches!(*scheme, "http" | "https"))?;
             let authority = url.authority()?;
             let path = url.path().trim_end_matches('/');
             let has_valid_port = authority.port().is_some() || authority == authority.host();

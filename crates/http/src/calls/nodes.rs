@@ -86,7 +86,8 @@ impl Nodes {
         };
         for node in self.in_order(&prepared.as_ref().map(PreparedCall::nodes).unwrap_or_default()) {
             let mut post = self.post(&node.url, &request).map_err(CallError::NotSent)?;
-            let watched = prepared.as_ref().map(|it| (it, capture_connection(&mut post)));
+            let watched =
+                prepared.as_ref().map(|prepared| (prepared, capture_connection(&mut post)));
             let mut attempt = Attempt { host, node, began: host.now(), has_failed: None };
             let given_up = async {
                 let (prepared, connection) = watched?;
@@ -105,7 +106,8 @@ impl Nodes {
                 sent = self.send(node, post) => sent,
                 Some(error) = given_up => Err(error),
             };
-            let is_served = sent.as_ref().is_ok_and(|it| !matches!(it.status, 502 | 503));
+            let is_served =
+                sent.as_ref().is_ok_and(|response| !matches!(response.status, 502 | 503));
             attempt.has_failed.get_or_insert(!is_served);
             match sent {
                 Err(CallError::NotSent(why)) => reasons.push(why),
@@ -122,7 +124,7 @@ impl Nodes {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let mut ranks: [Vec<_>; 4] = Default::default();
         for node in &self.all {
-            let is_silent = !answering.iter().any(|it| &**it == node.url.as_str());
+            let is_silent = !answering.iter().any(|url| &**url == node.url.as_str());
             let is_avoided = *node.avoided_until.lock() > now;
             ranks[2 * usize::from(is_silent) + usize::from(is_avoided)].push(node);
         }
@@ -143,7 +145,9 @@ impl Nodes {
         *request.method_mut() = Method::POST;
         *request.uri_mut() = url.of_call(&call.name)?;
         *request.headers_mut() = http_headers(&call.headers);
-        request.headers_mut().extend(self.authorization.clone().map(|it| (AUTHORIZATION, it)));
+        request
+            .headers_mut()
+            .extend(self.authorization.clone().map(|value| (AUTHORIZATION, value)));
         Ok(request)
     }
 
@@ -155,7 +159,7 @@ impl Nodes {
             Error::Broken(why) => CallError::Unknown(format!("no response from {url}: {why}")),
             other => CallError::Unknown(format!("no response from {url}: {other}")),
         })?;
-        self.roster.iter().for_each(|it| it.note_answer(url.as_str()));
+        self.roster.iter().for_each(|roster| roster.note_answer(url.as_str()));
         let (head, body) = response.into_parts();
         let status = head.status.as_u16();
         let headers = call_headers(&head.headers);

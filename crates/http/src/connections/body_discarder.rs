@@ -37,7 +37,8 @@ impl BodyDiscarder {
         let is_sent = !request.headers().contains_key(EXPECT);
         let is_http2 = request.version() == Version::HTTP_2;
         let discarder = self.clone();
-        request.map(|it| Body::new(DiscardOnDrop { body: Some(it), is_sent, is_http2, discarder }))
+        request
+            .map(|body| Body::new(DiscardOnDrop { body: Some(body), is_sent, is_http2, discarder }))
     }
 
     async fn discard(self: Arc<Self>, mut body: Incoming) {

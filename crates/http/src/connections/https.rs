@@ -127,8 +127,8 @@ impl Https {
         };
         let mut server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .and_then(|it| {
-                it.with_client_cert_verifier(clients.clone()).with_single_cert(chain, key)
+            .and_then(|builder| {
+                builder.with_client_cert_verifier(clients.clone()).with_single_cert(chain, key)
             })
             .map_err(|error| {
                 let certificate = self.certificate.display();

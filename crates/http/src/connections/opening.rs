@@ -57,8 +57,8 @@ impl ReadyConnection {
         let mut extensions = Extensions::new();
         let first = timeout(host, timeouts.idle, read_more(&mut connection, &mut start));
         first.await.map_err(timed_out)??;
-        let tls = tls.filter(|_| start[0] == HANDSHAKE);
-        if let Some(tls) = tls {
+        let is_plain = tls.is_none() || start[0] != HANDSHAKE;
+        if !is_plain && let Some(tls) = tls {
             let (reader, writer) = tokio::io::split(connection);
             let reader = io::Cursor::new(std::mem::take(&mut start)).chain(reader);
             let accepted = tls.accept(Connection::new(tokio::io::join(reader, writer)));
@@ -74,7 +74,7 @@ impl ReadyConnection {
             io::Result::Ok(())
         };
         timeout(host, timeouts.head, rest).await.map_err(timed_out)??;
-        Ok(Self { connection, start, is_plain: tls.is_none(), extensions })
+        Ok(Self { connection, start, is_plain, extensions })
     }
 
     pub(super) fn is_http2(&self) -> bool {

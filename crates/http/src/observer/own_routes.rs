@@ -25,7 +25,8 @@ pub(crate) async fn trace(observer: Arc<Observer>, mut request: Request, next: N
     let Some(trace) = headers.context().trace else {
         return CurrentCall::of(&context).scope(next.run(request)).await;
     };
-    (context.trace, context.trace_state) = (Some(trace), headers.context().trace_state.clone());
+    context.trace = Some(trace);
+    context.trace_state.clone_from(&headers.context().trace_state);
     let method = request.method().clone();
     let path = request.extensions().get::<MatchedPath>().cloned();
     request.extensions_mut().insert(RequestTrace(trace));

@@ -54,8 +54,10 @@ impl Components {
     /// Adds the type of a reply. A struct, or an enum with fields, gets a name.
     pub(super) fn reply(&mut self, of: &TypeSchema) -> Value {
         let schema = self.add(of).part(of.root.clone());
-        let is_plain =
-            COMPOSITIONS.iter().chain(&["properties", "$ref"]).all(|it| schema[it].is_null());
+        let is_plain = COMPOSITIONS
+            .iter()
+            .chain(&["properties", "$ref"])
+            .all(|keyword| schema[keyword].is_null());
         if is_plain || is_standard(of.rust) { schema } else { self.name(&of.name, schema, of) }
     }
 
@@ -72,7 +74,8 @@ impl Components {
     /// Replaces the indices in `paths` by names. Returns the schemas of those names.
     pub(super) fn finish(self, paths: &mut Value) -> Map<String, Value> {
         let chosen = self.representatives();
-        let mut schemas: Vec<_> = self.definitions.iter().map(|it| it.schema.clone()).collect();
+        let mut schemas: Vec<_> =
+            self.definitions.iter().map(|definition| definition.schema.clone()).collect();
         for (at, traced) in self.definitions.iter().enumerate() {
             if traced.derived.is_none() && self.is_closed_body(at) {
                 visit(&mut schemas[chosen[at]], &mut forbid_other_fields);
@@ -86,7 +89,10 @@ impl Components {
             });
         }
         let mut definitions = self.definitions;
-        definitions.iter_mut().zip(&schemas).for_each(|(it, schema)| it.schema.clone_from(schema));
+        definitions
+            .iter_mut()
+            .zip(&schemas)
+            .for_each(|(definition, schema)| definition.schema.clone_from(schema));
         for part in schemas.iter_mut().chain([&mut *paths]) {
             each_object(part, &mut |part| open_flattened(part, &definitions));
         }
@@ -115,7 +121,7 @@ impl Components {
             && self.definitions[at].schema.to_string().contains(r#""additionalProperties":false"#)
     }
 
-    /// For each definition, the one that stands for it: that which tells the most about its type.
+    /// For each definition, the index of the equal definition that tells the most about its type.
     fn representatives(&self) -> Vec<usize> {
         let all = &self.definitions;
         let mut order: Vec<_> = (0..all.len()).collect();
@@ -243,8 +249,8 @@ fn reachable(paths: &Value, schemas: &[Value]) -> BTreeSet<usize> {
 fn targets(part: &Value) -> Vec<usize> {
     let mut found = Vec::from_iter(target(part));
     match part {
-        Value::Object(all) => all.values().for_each(|it| found.append(&mut targets(it))),
-        Value::Array(all) => all.iter().for_each(|it| found.append(&mut targets(it))),
+        Value::Object(all) => all.values().for_each(|part| found.append(&mut targets(part))),
+        Value::Array(all) => all.iter().for_each(|part| found.append(&mut targets(part))),
         _ => {}
     }
     found
@@ -252,8 +258,8 @@ fn targets(part: &Value) -> Vec<usize> {
 
 fn each_object(part: &mut Value, change: &mut dyn FnMut(&mut Value)) {
     match part {
-        Value::Object(all) => all.values_mut().for_each(|it| each_object(it, change)),
-        Value::Array(all) => return all.iter_mut().for_each(|it| each_object(it, change)),
+        Value::Object(all) => all.values_mut().for_each(|part| each_object(part, change)),
+        Value::Array(all) => return all.iter_mut().for_each(|part| each_object(part, change)),
         _ => return,
     }
     change(part);
@@ -264,15 +270,16 @@ fn free_name(definition: &Definition, is_taken: impl Fn(&str) -> bool) -> String
     let name = &definition.name;
     let mut paths = definition.rust.unwrap_or_default().split(['<', '>', ',', ' ']);
     let module = paths.next().and_then(|path| path.rsplit("::").nth(1));
-    let arguments = paths.filter_map(|path| path.rsplit("::").next()).filter(|it| !it.is_empty());
+    let arguments =
+        paths.filter_map(|path| path.rsplit("::").next()).filter(|name| !name.is_empty());
     let with_arguments = arguments.fold(name.clone(), |name, argument| {
         if name.contains(argument) { name } else { format!("{name}_{argument}") }
     });
     let names = [name.clone(), with_arguments].into_iter();
     let names = names.chain(module.map(|module| format!("{module}.{name}")));
     // OpenAPI 3.1, 4.8.7.1.
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    let is_allowed = |char: char| char.is_ascii_alphanumeric() || "._-".contains(char);
     let names = names.chain((2_u32..).map(|number| format!("{name}{number}")));
-    let mut names = names.map(|name| name.replace(|it| !is_allowed(it), "_"));
+    let mut names = names.map(|name| name.replace(|char| !is_allowed(char), "_"));
     names.find(|name| !name.is_empty() && !is_taken(name)).expect("the numbers do not end")
 }

@@ -61,7 +61,10 @@ pub(crate) fn write(
     let mut components = Components::default();
     let problem = components.built_in(PROBLEM);
     let error_body = errors.body.map(|schema| components.reply(schema));
-    let ids = operations.iter().map(|it| it.name.as_str()).chain(built_in.iter().map(|it| it.name));
+    let ids = operations
+        .iter()
+        .map(|operation| operation.name.as_str())
+        .chain(built_in.iter().map(|operation| operation.name));
     let ids = ids.map(ToOwned::to_owned).collect();
     let security = Security::of(access);
     let mut document = Document {
@@ -113,8 +116,9 @@ impl Document<'_> {
         let mut components = object! {};
         components["schemas"] = Value::Object(self.components.finish(&mut self.paths));
         let own = (!has_built_in).then(|| self.paths.to_string());
-        let is_used =
-            |name: &str| own.as_ref().is_none_or(|it| it.contains(&format!("{name}\":[")));
+        let is_used = |name: &str| {
+            own.as_ref().is_none_or(|document| document.contains(&format!("{name}\":[")))
+        };
         for (name, scheme) in self.security.schemes().filter(|(name, _)| is_used(name)) {
             components["securitySchemes"][name] = json!(scheme);
         }

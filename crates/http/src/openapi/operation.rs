@@ -136,11 +136,8 @@ impl Operation {
 
     fn new(path: &str, route: &RouteOptions, message: &MessageType) -> Self {
         let has_body = route.method != Method::GET;
-        let schema = (message.schema)(match has_body {
-            true if route.ignores_unknown_fields => Usage::OpenBody,
-            true => Usage::Body,
-            false => Usage::Other,
-        });
+        let body = if route.ignores_unknown_fields { Usage::OpenBody } else { Usage::Body };
+        let schema = (message.schema)(if has_body { body } else { Usage::Other });
         let description = schema.root["description"].as_str();
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
         let mut fields = Fields::of(&schema);

@@ -14,7 +14,7 @@ pub(super) fn name_variants(of: &str, named: &mut Map<String, Value>) {
             continue;
         }
         let words =
-            label(&variant).unwrap_or("Variant").split(|it: char| !it.is_ascii_alphanumeric());
+            label(&variant).unwrap_or("Variant").split(|char: char| !char.is_ascii_alphanumeric());
         let words = words.filter_map(|word| word.split_at_checked(1));
         let wanted =
             words.fold(of.to_owned(), |name, (first, rest)| name + &first.to_uppercase() + rest);

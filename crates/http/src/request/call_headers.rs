@@ -374,6 +374,9 @@ mod tests {
             [("x-correlation-id", ""), ("x-correlation-id", "a"), ("x-correlation-id", "b")];
         let mut headers = read(&first, false);
         assert_eq!(headers.invalid, []);
-        assert_eq!(headers.take_context().and_then(|it| it.correlation).as_deref(), Some("a"));
+        assert_eq!(
+            headers.take_context().and_then(|context| context.correlation).as_deref(),
+            Some("a")
+        );
     }
 }

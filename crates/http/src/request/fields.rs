@@ -84,7 +84,8 @@ impl Fields {
     pub(crate) fn meant_by(&self, name: &str) -> Option<&String> {
         let plain = name.strip_suffix("[]").unwrap_or(name);
         let alike = || self.by_name.iter().find(|(field, _)| is_alike(field, plain));
-        let exact = [name, plain].into_iter().find_map(|it| self.by_name.get_key_value(it));
+        let exact =
+            [name, plain].into_iter().find_map(|spelling| self.by_name.get_key_value(spelling));
         let (meant, field) = exact.or_else(alike)?;
         (plain == name || meant == name || field.shape.items.is_some()).then_some(meant)
     }
@@ -145,7 +146,7 @@ impl Fields {
         self.has_flattened |= is_composed;
         let others = [&schema["additionalProperties"], &schema["unevaluatedProperties"]];
         let is_any = schema["type"].is_null() && !is_composed && !is_unit(schema);
-        if let Some(others) = others.iter().find(|it| it.is_object()) {
+        if let Some(others) = others.iter().find(|schema| schema.is_object()) {
             self.others = Some(Shape::of(others, of));
         } else if is_any || *others[0] == true {
             self.others.get_or_insert_default();
@@ -201,7 +202,8 @@ impl Shape {
 
     /// True if it may contain an object or a list of lists: `form` style of OpenAPI cannot express those.
     pub(crate) fn is_json(&self) -> bool {
-        self.object || self.items.as_ref().is_some_and(|it| it.object || it.items.is_some())
+        self.object
+            || self.items.as_ref().is_some_and(|items| items.object || items.items.is_some())
     }
 
     fn add(&mut self, schema: &Value, of: &TypeSchema, depth: usize) {

@@ -51,7 +51,7 @@ pub(crate) fn lacks(draft: &mut dyn Draft, fields: &Fields, name: &str, text: &s
     let mut alone = std::iter::once((name, ParamValue::one(fields, name, text)));
     let read = decode(draft, Source::Params(&mut alone), &watch);
     read.is_err_and(|error| error.to_string().starts_with(&format!("unknown field `{name}`")))
-        || found.take().iter().any(|it| it.field.as_deref() == Some(name))
+        || found.take().iter().any(|unknown| unknown.field.as_deref() == Some(name))
 }
 
 /// Reads a message from a body and the parameters of the path or the query string. True if it is valid.
@@ -104,26 +104,36 @@ pub(crate) fn read(
     false
 }
 
-/// An ignored parameter that is a field in another spelling. Only an ignored one can be read twice.
+/// Finds an ignored parameter that is a field in another spelling. If serde accepts it twice, it has ignored it.
 fn misspelt_param(draft: &mut dyn Draft, params: &Params<'_>) -> Option<Invalid> {
     params.unknown().take(UNKNOWN_MAX).find_map(|(name, value)| {
-        let field = params.fields.meant_by(name).filter(|it| params.get(it) != params.get(name))?;
+        let field =
+            params.fields.meant_by(name).filter(|field| params.get(field) != params.get(name))?;
         let mut twice = params.iter().chain([(name, value)]);
         let read = decode(draft, Source::Params(&mut twice), &Watch::new(params.fields));
         read.is_ok().then(|| Invalid::misspelt(name, field))
     })
 }
 
-/// The same within the JSON of a parameter.
+/// Finds a misspelt field within the JSON of a parameter.
 fn misspelt_within(params: &Params<'_>, ignored: &[Invalid]) -> Option<Invalid> {
-    ignored.iter().take(UNKNOWN_MAX).filter_map(|it| it.field.as_deref()).find_map(|path| {
-        let (_, name) = path.rsplit_once('.').filter(|_| params.get(path).is_none())?;
-        let field = params.fields.spellings.iter().find(|it| *it != name && is_alike(it, name))?;
-        Some(Invalid::misspelt(path, field))
-    })
+    ignored.iter().take(UNKNOWN_MAX).filter_map(|unknown| unknown.field.as_deref()).find_map(
+        |path| {
+            if params.get(path).is_some() {
+                return None;
+            }
+            let (_, name) = path.rsplit_once('.')?;
+            let field = params
+                .fields
+                .spellings
+                .iter()
+                .find(|field| *field != name && is_alike(field, name))?;
+            Some(Invalid::misspelt(path, field))
+        },
+    )
 }
 
-/// The same in a body that was [`read`].
+/// Finds a misspelt field in a body that was [`read`].
 pub(crate) fn misspelt_field(
     draft: &mut dyn Draft,
     body: &[u8],
@@ -348,7 +358,7 @@ mod tests {
         let required = ["orderId".to_owned()];
         let mut draft = DraftOf::<Order>::with_body();
         let is_valid = read(&mut draft, body.as_bytes(), &params, Some(&required), &mut invalid);
-        let order = draft.message.filter(|_| is_valid);
+        let order = if is_valid { draft.message } else { None };
         order.ok_or_else(|| invalid.iter().map(Invalid::sentence).collect())
     }
 

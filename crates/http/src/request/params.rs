@@ -136,7 +136,8 @@ impl<'a> Params<'a> {
     /// serde has skipped, since the schema lacks aliases.
     pub(crate) fn reject_not_utf8(&self, ignored: &[Invalid], invalid: &mut Vec<Invalid>) {
         let Some(query) = self.doubtful else { return };
-        let ignored: BTreeSet<_> = ignored.iter().filter_map(|it| it.field.as_deref()).collect();
+        let ignored: BTreeSet<_> =
+            ignored.iter().filter_map(|unknown| unknown.field.as_deref()).collect();
         for name in not_utf8(query).collect::<BTreeSet<_>>() {
             let name = self.fields.list_name(&name).unwrap_or(&name);
             if self.fields.takes(name) || !(self.has_flattened() || ignored.contains(name)) {
@@ -195,8 +196,10 @@ impl<'a> Params<'a> {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, ParamValue<'_>)> {
         let given = self.given.chunk_by(|(name, _), (other, _)| name == other);
         let given = given.map(|given| (&*given[0].0, given));
-        let lists = self.fields.required_lists().filter(|_| self.is_query);
-        let empty = lists.filter(|name| self.get(name).is_none()).map(|name| (name, &[][..]));
+        let lists = self.fields.required_lists();
+        let empty = lists
+            .filter(|name| self.is_query && self.get(name).is_none())
+            .map(|name| (name, &[][..]));
         let nulls = self.nulls.iter().map(|name| (*name, ParamValue::NULL));
         let texts = given.chain(empty);
         nulls.chain(texts.map(|(name, given)| (name, ParamValue::all(self.fields, name, given))))

@@ -42,25 +42,30 @@ pub(crate) fn refuse_all(request: &HeaderMap) -> Result<(), PreconditionFailed> 
 pub(crate) fn expected_version(request: &HeaderMap) -> Result<Option<u64>, PreconditionFailed> {
     let failed = |why: &str| Err(PreconditionFailed(why.to_owned()));
     let has = |name| request.contains_key(name);
-    match (has(IF_MATCH), has(IF_NONE_MATCH)) {
-        // It replaces `If-Unmodified-Since` (13.1.4).
-        (true, false) => {
-            let mut versions = list::items(request, IF_MATCH).map(EntityTag::version_in);
-            match versions.next().flatten() {
-                Some(first) if versions.all(|it| it == Some(first)) => Ok(Some(first)),
-                _ => failed(
-                    "`If-Match` must be one `ETag` with a version, as this server has sent it: not `*`, and not \
-                     with `W/`, which a proxy adds when it compresses",
-                ),
-            }
-        }
-        (true, true) => failed("send either `If-Match` or `If-None-Match`"),
-        _ if has(IF_UNMODIFIED_SINCE) => {
-            failed("this route cannot evaluate `If-Unmodified-Since`; send `If-Match`")
-        }
-        (false, true) if list::items(request, IF_NONE_MATCH).eq(["*"]) => Ok(Some(0)),
-        (false, true) => failed("`If-None-Match` of a command must be `*`"),
-        (false, false) => Ok(None),
+    if has(IF_MATCH) && has(IF_NONE_MATCH) {
+        return failed("send either `If-Match` or `If-None-Match`");
+    }
+    // It replaces `If-Unmodified-Since` (13.1.4).
+    if has(IF_MATCH) {
+        let mut versions = list::items(request, IF_MATCH).map(EntityTag::version_in);
+        return match versions.next().flatten() {
+            Some(first) if versions.all(|version| version == Some(first)) => Ok(Some(first)),
+            _ => failed(
+                "`If-Match` must be one `ETag` with a version, as this server has sent it: not `*`, and not \
+                 with `W/`, which a proxy adds when it compresses",
+            ),
+        };
+    }
+    if has(IF_UNMODIFIED_SINCE) {
+        return failed("this route cannot evaluate `If-Unmodified-Since`; send `If-Match`");
+    }
+    if !has(IF_NONE_MATCH) {
+        return Ok(None);
+    }
+    if list::items(request, IF_NONE_MATCH).eq(["*"]) {
+        Ok(Some(0))
+    } else {
+        failed("`If-None-Match` of a command must be `*`")
     }
 }
 

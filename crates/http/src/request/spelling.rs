@@ -18,9 +18,11 @@ const READS_MAX: usize = 8;
 
 /// True if the names are equal apart from case and separators.
 pub(crate) fn is_alike(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other]
-        .map(|name| name.chars().filter(|it| !"_-. ".contains(*it)).flat_map(char::to_lowercase));
-    one.eq(other)
+    letters(one).eq(letters(other))
+}
+
+fn letters(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|letter| !"_-. ".contains(*letter)).flat_map(char::to_lowercase)
 }
 
 /// Finds an ignored name in an object that lacks the field of that name. `fields` has those of all depths.
@@ -46,7 +48,7 @@ pub(super) fn misspelt_in_json(
         };
         for (name, value) in object.iter().filter(|(name, _)| !fields.contains(*name)) {
             let field = fields.iter().find(|field| is_alike(field, name));
-            let Some(field) = field.filter(|it| !object.contains_key(*it)) else { continue };
+            let Some(field) = field.filter(|field| !object.contains_key(*field)) else { continue };
             let (head, tail) = json.split_at(part.as_ptr().addr() - json.as_ptr().addr() + 1);
             let is_ignored = |name: &str| {
                 let entry = format!("{}:{value},", serde_json::Value::from(name));
@@ -57,7 +59,9 @@ pub(super) fn misspelt_in_json(
                 return Some(Invalid::misspelt(name, field));
             }
         }
-        parts.extend(items.into_iter().chain(object.into_values()).map(|it| (it.get(), depth + 1)));
+        parts.extend(
+            items.into_iter().chain(object.into_values()).map(|part| (part.get(), depth + 1)),
+        );
     }
     None
 }

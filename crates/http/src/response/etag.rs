@@ -86,7 +86,7 @@ impl EntityTag {
 
     /// The version in a strong tag.
     pub(crate) fn version_in(given: &str) -> Option<u64> {
-        Self::parse(given).filter(|_| !given.starts_with("W/"))?.version
+        if given.starts_with("W/") { None } else { Self::parse(given)?.version }
     }
 
     fn parse(given: &str) -> Option<Self> {
@@ -94,7 +94,7 @@ impl EntityTag {
         let mut parts = given.trim_start_matches("W/").trim_matches('"').split('-');
         let hash = u64::from_str_radix(parts.next()?, 16).ok()?;
         // A proxy that compresses may have appended the coding, as Apache's `mod_deflate` does with `-gzip`.
-        let version = parts.next().and_then(|it| it.strip_prefix('v')?.parse().ok());
+        let version = parts.next().and_then(|part| part.strip_prefix('v')?.parse().ok());
         Some(Self { hash, version })
     }
 }

@@ -45,7 +45,9 @@ fn escaped(location: &str) -> Option<String> {
     }
     let bytes = location.as_bytes();
     let is_kept = |at: usize| match bytes[at] {
-        b'%' => bytes.get(at + 1..at + 3).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit)),
+        b'%' => {
+            bytes.get(at + 1..at + 3).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
+        }
         b'#' => location.find('#') == Some(at),
         // Brackets enclose an IPv6 address, and may be nowhere else.
         b'[' | b']' => is_in_authority(&location[..at]),

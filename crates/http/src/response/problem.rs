@@ -129,7 +129,8 @@ impl Problem {
     pub(crate) fn with_unknown_outcome(mut self) -> Self {
         self.body.retryable &= self.body.outcome == "unknown";
         self.status = side_effects::unrepeated(self.status);
-        (self.body.outcome, self.body.status) = ("unknown", self.status.as_u16());
+        self.body.outcome = "unknown";
+        self.body.status = self.status.as_u16();
         self
     }
 

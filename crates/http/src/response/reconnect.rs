@@ -69,7 +69,9 @@ async fn answer(request: Request, next: Next) -> Response {
         return response;
     }
     let headers = response.headers();
-    let is_problem = headers.get(CONTENT_TYPE).is_some_and(|it| it == "application/problem+json")
+    let is_problem = headers
+        .get(CONTENT_TYPE)
+        .is_some_and(|media_type| media_type == "application/problem+json")
         && !headers.contains_key(CONTENT_ENCODING);
     let json = if is_problem {
         let bytes = to_bytes(std::mem::take(response.body_mut()), PROBLEM_BYTES_MAX).await;

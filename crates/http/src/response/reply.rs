@@ -83,12 +83,13 @@ pub(crate) fn json_response(status: StatusCode, body: Bytes) -> Response {
 pub(crate) fn keep_private(response: &mut Response) {
     let mut value = HeaderValue::from_static("private");
     if response.headers().contains_key(CACHE_CONTROL) {
-        let names = directives(response).filter_map(|it| it.split('=').next());
+        let names = directives(response).filter_map(|directive| directive.split('=').next());
         if is_private(response) || has_any(names, ["public", "s-maxage"]) {
             return;
         }
         // One line, since some caches read only the first.
-        let list = directives(response).fold("private".to_owned(), |list, it| list + ", " + it);
+        let list = directives(response)
+            .fold("private".to_owned(), |list, directive| list + ", " + directive);
         value = HeaderValue::try_from(list).unwrap_or(value);
     }
     response.headers_mut().insert(CACHE_CONTROL, value);
@@ -105,7 +106,7 @@ fn directives(response: &Response) -> impl Iterator<Item = &str> {
 }
 
 fn has_any<'a>(mut given: impl Iterator<Item = &'a str>, names: [&str; 2]) -> bool {
-    given.any(|it| names.iter().any(|name| it.eq_ignore_ascii_case(name)))
+    given.any(|directive| names.iter().any(|name| directive.eq_ignore_ascii_case(name)))
 }
 
 pub(crate) fn set_position(response: &mut Response, position: Position) {

@@ -60,7 +60,7 @@ pub(crate) fn id(id: impl std::fmt::Display, request: &HeaderMap) -> String {
 
 /// True for each request of an `EventSource`.
 pub(crate) fn bypasses_caches(request: &HeaderMap) -> bool {
-    list::items(request, CACHE_CONTROL).any(|it| it == "no-cache")
+    list::items(request, CACHE_CONTROL).any(|directive| directive == "no-cache")
 }
 
 /// The last event of a stream that fails. It is not called `error`, which browsers use for a lost connection.

@@ -86,8 +86,10 @@ impl Routes {
     ) -> Result<Routers, RoutesError> {
         let mut settings = RouteSettings { principal: self.principal.take(), ..settings.clone() };
         settings.errors = self.errors.style.clone();
-        let applied = node.configured_settings().map(|all| settings.streams.apply(&all.http));
-        let mut faults = Vec::from_iter(applied.and_then(Result::err).map(|it| it.to_string()));
+        let applied =
+            node.configured_settings().map(|configured| settings.streams.apply(&configured.http));
+        let mut faults =
+            Vec::from_iter(applied.and_then(Result::err).map(|error| error.to_string()));
         faults.extend(grant_claims_fault(&self, settings.operator_grant.as_ref()));
         let has_layers = !self.layers.is_empty();
         let access =
@@ -129,8 +131,11 @@ impl Routes {
             job_faults(operation, node, access, &mut faults);
         }
         for (index, events) in self.events.iter().enumerate() {
-            let queries =
-                self.routes.iter().map(|route| &route.operation).filter(|it| !it.has_body);
+            let queries = self
+                .routes
+                .iter()
+                .map(|route| &route.operation)
+                .filter(|operation| !operation.has_body);
             let earlier = self.events[..index].iter().map(|earlier| &earlier.path);
             events.faults(
                 queries.map(|query| &query.path).chain(earlier),
@@ -160,7 +165,7 @@ impl Routes {
         check(Some(node), &operations, &built_in, faults)?;
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
         built_in.retain(|operation| access.has_operators() || !operation.for_operators);
-        let events: Vec<_> = self.events.iter().map(|it| it.description()).collect();
+        let events: Vec<_> = self.events.iter().map(|events| events.description()).collect();
         let errors = self.errors.description();
         Ok([&built_in[..], &[]].map(|built_in| {
             document::write(
@@ -177,8 +182,9 @@ impl Routes {
 
     /// Returns why the routes do not fit into one router with those of `built_in` that are served.
     fn conflicts(&self, built_in: &[&BuiltIn], has_operators: bool) -> Vec<String> {
-        let served = built_in.iter().filter(|it| has_operators || !it.for_operators);
-        let mut served: Vec<(&Method, &str)> = served.map(|it| (&it.method, it.path)).collect();
+        let served = built_in.iter().filter(|operation| has_operators || !operation.for_operators);
+        let mut served: Vec<(&Method, &str)> =
+            served.map(|operation| (&operation.method, operation.path)).collect();
         served.extend(self.exports.map(|_| (&Method::POST, exports::PATH)));
         path_conflicts(&served, self.paths())
     }
@@ -186,8 +192,8 @@ impl Routes {
     /// The routes of messages and events.
     pub(super) fn paths(&self) -> impl Iterator<Item = (&Method, &str)> {
         let messages = self.routes.iter().map(|route| &route.operation);
-        let messages = messages.map(|it| (&it.method, it.path.as_str()));
-        messages.chain(self.events.iter().map(|it| (&Method::GET, it.path.as_str())))
+        let messages = messages.map(|operation| (&operation.method, operation.path.as_str()));
+        messages.chain(self.events.iter().map(|events| (&Method::GET, events.path.as_str())))
     }
 }
 
@@ -278,7 +284,7 @@ impl Assembly {
             audience => self.guarded(router, audience),
         };
         let own = |all: Vec<Router<Node>>| {
-            merged(all.into_iter().map(|it| it.with_state(node.clone())).collect())
+            merged(all.into_iter().map(|router| router.with_state(node.clone())).collect())
         };
         let others = merged(vec![
             self.of_program(own(routes.others)?, Audience::Callers),

@@ -42,7 +42,7 @@ impl DrainGate {
         }))
     }
 
-    /// The same for one handler, without the three allocations of a layer.
+    /// As [`guard`](Self::guard) for one handler, without the three allocations of a layer.
     pub(crate) fn before<R: Send + Sync + 'static>(
         self,
         route: Arc<R>,

@@ -141,8 +141,9 @@ impl EventRoute {
         invalid.extend(parameters.into_invalid());
         let last =
             sse::last_id::<HistoryCursor>(&request.headers).map_err(|error| invalid.push(error));
-        let (Ok(stream), Ok(last), true) = (stream, last, invalid.is_empty()) else {
-            return Err(self.errors.set_status(Problem::invalid(invalid, trace)));
+        let (stream, last) = match (stream, last) {
+            (Ok(stream), Ok(last)) if invalid.is_empty() => (stream, last),
+            _ => return Err(self.errors.set_status(Problem::invalid(invalid, trace))),
         };
         let after = last.or(after);
         let mut context = headers.context().clone();
@@ -165,9 +166,9 @@ impl EventRoute {
         let events = if is_local { events.local() } else { events };
         let route = Arc::clone(self);
         let reader = AdmittedRequest { route, stream, request, admitted, context, level, trace };
-        let events = match after.filter(|_| !(is_reset && is_stream)) {
-            Some(after) => events.after(after),
-            None => events,
+        let events = match after {
+            Some(after) if !(is_reset && is_stream) => events.after(after),
+            _ => events,
         };
         let precondition = preconditions::check_read(&reader.request.headers, None);
         let response = if is_stream {

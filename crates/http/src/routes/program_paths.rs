@@ -20,7 +20,7 @@ impl ProgramPaths {
     pub(super) fn add(&mut self, router: Router) {
         self.0.push(router.layer(from_fn(async |request: Request, _: Next| {
             let matched = request.extensions().get::<MatchedPath>();
-            if matched.is_some_and(|it| it.as_str() == request.uri().path()) {
+            if matched.is_some_and(|path| path.as_str() == request.uri().path()) {
                 StatusCode::OK.into_response()
             } else {
                 StatusCode::NOT_FOUND.into_response()

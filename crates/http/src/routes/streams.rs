@@ -89,7 +89,8 @@ impl StreamLimiter {
         self.open.lock().add(client.as_ref()).map_err(AccessError::Overloaded)?;
         let drain = self.drain.clone();
         let host = Arc::clone(&guard.access.host);
-        let credential = caller.map(|it| Arc::new((Arc::clone(guard), it, request.clone())));
+        let credential =
+            caller.map(|caller| Arc::new((Arc::clone(guard), caller, request.clone())));
         let is_behind_layers = credential.is_none() && Admission::of(request).is_some();
         let behind_layers = is_behind_layers.then(|| Box::new(request.clone()));
         let watched = credential.clone();

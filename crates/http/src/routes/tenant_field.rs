@@ -66,10 +66,12 @@ fn fill(
     if is_explicit {
         return Ok(());
     }
-    let is_alike = |name: &String| declared.iter().any(|it| plain(it) == plain(name));
+    let is_alike = |name: &String| declared.iter().any(|field| plain(field) == plain(name));
     let filled = policy.fields.tenant.as_deref();
     let hidden = annotated_fields.iter().map(ToString::to_string).find(is_alike);
-    if let (Some(hidden), None) = (hidden, filled) {
+    if filled.is_none()
+        && let Some(hidden) = hidden
+    {
         return Err(format!(
             "no tenant would fill `{hidden}` of `{message}`, which an attribute hides or renames; make it a plain \
              field `{first}`, {WAY_OUT}"

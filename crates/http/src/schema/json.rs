@@ -59,9 +59,11 @@ pub(crate) fn visit(schema: &mut Value, change: &mut dyn FnMut(&mut Value)) {
     let Some(keywords) = schema.as_object_mut() else { return };
     for (keyword, value) in keywords {
         match (keyword.as_str(), value) {
-            ("properties", Value::Object(all)) => all.values_mut().for_each(|it| visit(it, change)),
+            ("properties", Value::Object(all)) => {
+                all.values_mut().for_each(|part| visit(part, change))
+            }
             ("oneOf" | "anyOf" | "allOf" | "prefixItems", Value::Array(all)) => {
-                all.iter_mut().for_each(|it| visit(it, change));
+                all.iter_mut().for_each(|part| visit(part, change));
             }
             (
                 "items"
@@ -101,7 +103,7 @@ pub(crate) fn types(schema: &Value) -> impl Iterator<Item = &str> {
 }
 
 pub(crate) fn has_type(schema: &Value, name: &str) -> bool {
-    types(schema).any(|it| it == name)
+    types(schema).any(|kind| kind == name)
 }
 
 pub(crate) fn remove(schema: &mut Value, keyword: &str) -> Option<Value> {
@@ -117,9 +119,10 @@ pub(crate) fn is_option(schema: &Value) -> bool {
 /// `u32` and no format for a `usize`, and client generators use 32 bits for both. They do so for `uint64`
 /// too (`ModelUtils.isLongSchema` of openapi-generator), so a `u64` stays `int64`, up to 2^63 - 1.
 fn widen(schema: &mut Value) {
-    let is_bounded = schema["maximum"].as_f64().is_some_and(|it| it <= f64::from(i32::MAX));
+    let is_bounded =
+        schema["maximum"].as_f64().is_some_and(|maximum| maximum <= f64::from(i32::MAX));
     // `ToSchema` sets a minimum for unsigned types.
-    let is_unsigned = schema["minimum"].as_f64().is_some_and(|it| it >= 0.0);
+    let is_unsigned = schema["minimum"].as_f64().is_some_and(|minimum| minimum >= 0.0);
     let is_wide = schema["format"].is_null() || schema["format"] == "int32" && is_unsigned;
     if has_type(schema, "integer") && is_wide && !is_bounded {
         schema["format"] = json!("int64");

@@ -96,7 +96,9 @@ impl TypeSchema {
         let mut root = derived.clone();
         let mut definitions = Linker::new(probe, rust, usage, &nested).link_root(&name, &mut root);
         let linked = definitions.clone();
-        for schema in definitions.iter_mut().map(|it| &mut it.schema).chain([&mut root]) {
+        for schema in
+            definitions.iter_mut().map(|definition| &mut definition.schema).chain([&mut root])
+        {
             visit(schema, &mut |schema| choices::allow_overlap(schema, &linked));
         }
         Self { root, derived, name, rust, usage, definitions, probe }
@@ -125,7 +127,9 @@ impl TypeSchema {
     /// True if a struct at any depth takes unknown fields.
     pub(crate) fn has_open_struct(&self) -> bool {
         let mut is_open = false;
-        for schema in self.definitions.iter().map(|it| &it.schema).chain([&self.root]) {
+        for schema in
+            self.definitions.iter().map(|definition| &definition.schema).chain([&self.root])
+        {
             visit(&mut schema.clone(), &mut |part| {
                 is_open |= part["properties"].is_object() && part["additionalProperties"] != false;
             });
@@ -148,7 +152,7 @@ impl TypeSchema {
             rest["properties"].as_object_mut()?.retain(|name, _| is_kept(name));
             let required = list(schema, "required").iter();
             rest["required"] =
-                required.filter(|it| it.as_str().is_some_and(is_kept)).cloned().collect();
+                required.filter(|name| name.as_str().is_some_and(is_kept)).cloned().collect();
         }
         for keyword in COMPOSITIONS {
             for (index, part) in list(schema, keyword).iter().enumerate() {

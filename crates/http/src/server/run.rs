@@ -88,7 +88,7 @@ impl Server {
         if let Some(why) = routes.exposure_fault(planned.ip(), http) {
             return Err(ServeError::Exposed(why));
         }
-        // A test names a local address in its code. The start has checked each node but one that is in memory by its code.
+        // A node skips this check at its start if its code chooses memory, as tests do. They listen on loopback.
         if !address.is_some_and(|address| address.ip().is_loopback()) {
             node.check_durability().map_err(ServeError::NotDurable)?;
         }
@@ -152,7 +152,9 @@ impl Server {
             is_drained = drain(&node, listener, &connections, &settings, grace) => (is_drained, Ok(())),
             () = second_request(&node, &mut stop) => (false, Err(ServeError::Forced)),
         };
-        if let Some(exit_watch) = exit_watch.filter(|_| !is_drained) {
+        if let Some(exit_watch) = exit_watch
+            && !is_drained
+        {
             exit_watch.keep(&**node.host());
         }
         failure.map_or(served, |fault| Err(ServeError::Node(fault)))

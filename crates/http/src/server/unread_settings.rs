@@ -116,8 +116,10 @@ fn nested_setting(name: String) -> Option<(String, &'static AnySetting)> {
     let is_set = name.contains("__") && Environment::of_process().is_set(&name);
     let folded = is_set.then(|| folded_name(&name))?;
     let path = folded.strip_prefix("catga").unwrap_or(&folded);
-    let setting =
-        SETTINGS.all().into_iter().find(|it| it.path().replace(['.', '_'], "") == path)?;
+    let setting = SETTINGS
+        .all()
+        .into_iter()
+        .find(|setting| setting.path().replace(['.', '_'], "") == path)?;
     Some((name, setting))
 }
 

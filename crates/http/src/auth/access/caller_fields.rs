@@ -70,11 +70,10 @@ impl CallerFields {
         access: &Access,
     ) -> Result<Vec<FilledField<'_>>, AccessError> {
         let denied = |why: &str| Err(AccessError::Denied(why.to_owned()));
-        let caller = match admitted {
-            _ if self.caller.is_none() && self.tenant.is_none() => return Ok(Vec::new()),
-            AdmittedClient::Caller(caller, _) => caller,
-            AdmittedClient::Anonymous | AdmittedClient::Operator => return Ok(Vec::new()),
-        };
+        let Some(caller) = admitted.caller() else { return Ok(Vec::new()) };
+        if self.caller.is_none() && self.tenant.is_none() {
+            return Ok(Vec::new());
+        }
         let id = self.caller.as_deref().map(|name| (name, Arc::clone(&caller.id)));
         let tenant = match (&self.tenant, &caller.tenant) {
             (Some(name), Some(tenant)) => Some((name.as_str(), Arc::clone(tenant))),

@@ -11,7 +11,7 @@ use crate::response::problem::Problem;
 pub(crate) enum AccessError {
     /// The credential is missing or invalid.
     Unauthenticated(String),
-    /// The bearer token is invalid. From a verifier, it is no guess, and does not count as a wrong credential.
+    /// The bearer token is invalid. If a verifier returns this, it does not count against the failures of the address.
     InvalidToken(String),
     /// The session cookie of this name is invalid. A guard turns this into one of the other errors.
     InvalidCookie(String, &'static str),

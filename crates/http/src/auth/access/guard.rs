@@ -104,17 +104,17 @@ pub(crate) struct Guard {
 
 impl Guard {
     pub(crate) fn new(access: &Arc<Access>, audience: Audience) -> Self {
-        let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
-        let grants = grants.cloned().collect();
-        let subject = "this route".to_owned();
-        let limits = match audience {
-            Audience::Operators => RouteLimits::default(),
-            _ => access.rates.of_all_routes.clone(),
-        };
+        let mut grants = Vec::new();
+        let mut limits = RouteLimits::default();
+        if audience == Audience::Operators {
+            grants.extend(access.operator_grant.clone());
+        } else {
+            limits = access.rates.of_all_routes.clone();
+        }
         Self {
             access: Arc::clone(access),
             audience,
-            subject,
+            subject: "this route".to_owned(),
             grants,
             needs_tenant: access.has_tenants && audience == Audience::Callers,
             limits,
@@ -139,7 +139,7 @@ impl Guard {
         }
     }
 
-    /// Admits the clients that `policy` allows for the message `name`. It lacks the rates of the route.
+    /// Admits the clients that `policy` allows for the message `name`. The route's own rates do not apply yet.
     pub(crate) fn of_route(access: &Arc<Access>, name: &str, policy: &Policy) -> Self {
         let mut guard = Self::new(access, policy.audience());
         guard.subject = format!("`{name}`");
@@ -190,7 +190,7 @@ impl Guard {
         challenge::name_schemes(response.headers_mut(), takes_bearer, callers.own_schemes());
     }
 
-    /// True if it admits every request as anonymous.
+    /// True if the guard has nothing to check, so every request is admitted as anonymous.
     pub(crate) fn is_idle(&self) -> bool {
         self.needs_no_credential()
             && self.limits.is_empty()
@@ -202,6 +202,7 @@ impl Guard {
         self.access.callers.is_none() && self.audience != Audience::Operators
     }
 
+    /// Authenticates and authorizes a request, and counts it against the rates.
     pub(crate) async fn admit(&self, request: &Parts) -> Result<AdmittedClient, AccessError> {
         let sender = self.identify(request).await?;
         self.admit_as(sender, request)
@@ -289,7 +290,7 @@ impl Guard {
         }
     }
 
-    /// False for an operator, also at a route that takes the admin token for no credential.
+    /// True if the total limits apply. An operator is exempt, even at a route that does not ask for the admin token.
     fn counts_in_total(&self, caller: Option<&Principal>, headers: &HeaderMap) -> bool {
         let Access { admin_token, operator_grant, .. } = &*self.access;
         let is_operator = match caller {
@@ -314,22 +315,23 @@ impl Guard {
             let left = caller.until.map(|until| until.as_millis().saturating_sub(host.wall_ms()));
             let left = left.map_or(Duration::MAX, Duration::from_millis);
             host.sleep(left.clamp(RECHECK_INTERVAL_MIN, interval)).await;
-            let Some(now) = self.recheck(&caller, request).await else { return };
-            caller = now;
+            let Some(found) = self.recheck(&caller, request).await else { return };
+            caller = found;
         }
     }
 
-    /// What the credential in `request` says now; none unless that is `caller` with all its grants.
+    /// Authenticates `request` again. None if its caller has changed, or has lost a grant.
     pub(crate) async fn recheck(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
         if let Some(admission) = Admission::of(request) {
             if !admission.holds_for(request).await {
                 return None;
             }
             if let Some(passed) = admission.passed() {
-                if let Some(now) = self.identify_as(caller, &passed).await {
+                if let Some(found) = self.identify_as(caller, &passed).await {
                     admission.confirm_caller();
-                    return Some(now);
+                    return Some(found);
                 }
+                // The layers have named the caller in the first repetition, and no longer do: its session has ended.
                 if self.identify_as(caller, &*admission.repeated()?).await.is_some() {
                     return None;
                 }
@@ -339,9 +341,10 @@ impl Guard {
     }
 
     async fn identify_as(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
-        let (now, _) = self.access.callers.as_ref()?.identify(request, &|| Ok(())).await.ok()??;
-        let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
-        (now.id == caller.id && now.tenant == caller.tenant && has_grants).then_some(now)
+        let callers = self.access.callers.as_ref()?;
+        let (found, _) = callers.identify(request, &|| Ok(())).await.ok().flatten()?;
+        let has_grants = caller.grants.iter().all(|grant| found.grants.contains(grant));
+        (found.id == caller.id && found.tenant == caller.tenant && has_grants).then_some(found)
     }
 
     async fn authenticate(
@@ -350,7 +353,9 @@ impl Guard {
         throttle: Throttle<'_>,
     ) -> Result<AdmittedClient, AccessError> {
         let Access { callers, admin_token, operator_grant, .. } = &*self.access;
-        if let Some(token) = admin_token.as_ref().filter(|_| self.audience != Audience::Callers) {
+        if self.audience != Audience::Callers
+            && let Some(token) = admin_token
+        {
             match token.verify(&request.headers) {
                 Ok(()) => return Ok(AdmittedClient::Operator),
                 Err(why) if self.audience == Audience::Operators && operator_grant.is_none() => {
@@ -414,8 +419,10 @@ impl Guard {
             AdmittedClient::Caller(caller, _) if self.audience == Audience::Monitors => {
                 let mut grants =
                     self.access.operator_grant.as_deref().into_iter().chain([METRICS_GRANT]);
-                let denied = || lacks(METRICS_GRANT, &[METRICS_GRANT.to_owned()]);
-                grants.any(|grant| caller.grants.contains(grant)).then_some(()).ok_or_else(denied)
+                if grants.any(|grant| caller.grants.contains(grant)) {
+                    return Ok(());
+                }
+                Err(lacks(METRICS_GRANT, &[METRICS_GRANT.to_owned()]))
             }
             AdmittedClient::Caller(caller, _) => {
                 match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {

@@ -57,7 +57,7 @@ pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Re
 async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let identified = guard.identify(&parts).await;
-    let is_believed = identified.is_ok();
+    let is_identified = identified.is_ok();
     let sender = match identified {
         // The login page must load with an expired session cookie. An outage is still an error: a caller must not be
         // treated as anonymous, which would change the owner of its idempotency keys.
@@ -80,7 +80,7 @@ async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Respo
         Ok(admitted) => {
             // A refused request, such as the form of another site, has no principal, whatever its cookie says.
             let principal = match &guard.access.principal {
-                Some(reader) if is_believed => reader.read(&parts.headers),
+                Some(reader) if is_identified => reader.read(&parts.headers),
                 _ => None,
             };
             let call = call_of_client(guard, principal);
@@ -142,7 +142,7 @@ async fn run_throttled(
 }
 
 fn trace_id(parts: &Parts, guard: &Guard) -> u128 {
-    let of_span = parts.extensions.get::<RequestTrace>().map(|it| it.0.trace_id);
+    let of_span = parts.extensions.get::<RequestTrace>().map(|trace| trace.0.trace_id);
     of_span.or_else(|| trace_in(&parts.headers)).unwrap_or_else(|| new_trace(&*guard.access.host))
 }
 

@@ -38,18 +38,20 @@ impl Policy {
         if self.is_anonymous { "anonymous" } else { "open" }
     }
 
-    /// The server's `reader` of principals, as this route uses it. An anonymous route keeps a reader that finds nobody,
-    /// so that its requests have the idempotency keys of guests.
+    /// The server's `reader` of principals, as this route uses it. An anonymous route gets a reader that finds no
+    /// principal, so that its requests have the idempotency keys of guests.
     pub(crate) fn principal(&self, reader: Option<&PrincipalReader>) -> Option<PrincipalReader> {
         let reader = reader?;
         Some(if self.is_anonymous { PrincipalReader::new(|_| None) } else { reader.clone() })
     }
 
     pub(crate) fn audience(&self) -> Audience {
-        match (self.for_operators, self.is_open) {
-            (true, _) => Audience::Operators,
-            (false, true) => Audience::Anyone,
-            (false, false) => Audience::Callers,
+        if self.for_operators {
+            Audience::Operators
+        } else if self.is_open {
+            Audience::Anyone
+        } else {
+            Audience::Callers
         }
     }
 }

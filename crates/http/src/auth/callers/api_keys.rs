@@ -158,9 +158,10 @@ impl From<ApiKeys> for Authentication {
         let ApiKeys { path, prefix } = keys.clone();
         let start = move |host: &Arc<dyn Host>| {
             let source = path.clone();
-            let read = move || read(&source).map(|text| vec![text]).map_err(|it| it.to_string());
+            let read =
+                move || read(&source).map(|text| vec![text]).map_err(|error| error.to_string());
             let parse =
-                move |texts: &[String]| parse(&path, &texts[0]).map_err(|it| it.to_string());
+                move |texts: &[String]| parse(&path, &texts[0]).map_err(|error| error.to_string());
             WatchedFiles::open(host, read, parse).map(KeyVerifier)
         };
         Self { options: Some(CredentialOptions::ApiKeys(keys)), ..Self::new(start).prefix(prefix) }

@@ -30,18 +30,19 @@ fn is_given(section: &[&AnySetting]) -> bool {
 /// Returns an error that names the missing prefix settings. None if none are missing, or settings cannot add them.
 fn missing_prefixes(callers: &[Authentication], http: &HttpSettings) -> Option<String> {
     let without: Vec<_> = callers.iter().filter(|caller| caller.prefix.is_empty()).collect();
-    let has = |are_keys: bool| {
+    let lacks_prefix = |are_keys: bool| {
         let mut options = without.iter().filter_map(|caller| caller.options.as_ref());
         options.any(|options| matches!(options, CredentialOptions::ApiKeys(_)) == are_keys)
     };
     // Advises prefixes only for configured callers, so that the program's own callers keep their ids.
     let settings = [
-        (has(true), "`http.api_keys.prefix`, such as to `key:`", http.api_keys.all()),
-        (has(false), "`http.tokens.prefix`, such as to `user:`", http.tokens.all()),
+        (lacks_prefix(true), "`http.api_keys.prefix`, such as to `key:`", http.api_keys.all()),
+        (lacks_prefix(false), "`http.tokens.prefix`, such as to `user:`", http.tokens.all()),
     ];
     let advice = settings.iter().filter(|(applies, _, section)| *applies && is_given(section));
     let advice: Vec<_> = advice.map(|(_, text, section)| with_origins(text, section)).collect();
-    let needed = advice.get(..without.len().checked_sub(1)?).filter(|it| !it.is_empty())?;
+    // One kind may stay without a prefix.
+    let needed = advice.get(..without.len().checked_sub(1)?).filter(|needed| !needed.is_empty())?;
     let why = "several kinds of credentials may give the same id to different callers";
     Some(format!("{why}: set {}", needed.join(", and ")))
 }
@@ -112,7 +113,8 @@ fn replace<T>(
     make: impl FnOnce(Option<T>) -> Result<Authentication, Box<dyn Error>>,
 ) -> Result<(), Box<dyn Error>> {
     let all = callers.iter().enumerate();
-    let mut own = all.filter_map(|(index, it)| Some((index, of_kind(it.options.as_ref()?)?)));
+    let mut own =
+        all.filter_map(|(index, caller)| Some((index, of_kind(caller.options.as_ref()?)?)));
     match (own.next(), own.next()) {
         (None, _) => callers.push(make(None)?.prefix(prefix.unwrap_or_default())),
         (Some((index, options)), None) => {

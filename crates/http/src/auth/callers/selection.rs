@@ -1,4 +1,4 @@
-/// The fixed rules by which a verifier takes a credential as its own.
+/// The fixed rules that say which credentials a verifier accepts.
 #[derive(Default)]
 pub(super) struct Selection {
     /// The text of all rules apart from the required claims.
@@ -8,10 +8,10 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    /// True if it takes each credential that `other` takes.
+    /// True if these rules accept each credential that `other` accepts.
     pub(super) fn covers(&self, other: &Self) -> bool {
         let is_implied = |(claim, _): &(String, String)| {
-            let mut values = other.required.iter().filter(|(it, _)| it == claim).peekable();
+            let mut values = other.required.iter().filter(|(name, _)| name == claim).peekable();
             values.peek().is_some() && values.all(|value| self.required.contains(value))
         };
         self.rules == other.rules && self.required.iter().all(is_implied)

@@ -54,12 +54,13 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
         now: Duration,
     ) -> Result<(), RateExceeded> {
         let mut table = self.lock(now);
-        let refused = limits.iter().filter_map(|limit| table.after_one(limit, key, now).err());
+        let refused =
+            limits.iter().filter_map(|limit| table.full_after_one_more(limit, key, now).err());
         if let Some(exhausted) = refused.max_by_key(|(_, wait)| *wait) {
             return Err(exhausted);
         }
         for limit in limits {
-            let full_at = table.after_one(limit, key, now)?;
+            let full_at = table.full_after_one_more(limit, key, now)?;
             let bucket = table.bucket(limit, key);
             table.full_at.insert(bucket, full_at);
         }
@@ -86,7 +87,7 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
 
     /// Checks that the bucket of `key` has a token.
     pub(super) fn check(&self, limit: &Limit, key: &K, now: Duration) -> Result<(), RateExceeded> {
-        self.lock(now).after_one(limit, key, now).map(drop)
+        self.lock(now).full_after_one_more(limit, key, now).map(drop)
     }
 
     pub(super) fn report_to(self: &Arc<Self>, node: &Node, what: &'static str) {
@@ -122,7 +123,12 @@ impl<K: Clone + Eq + Hash> Table<K> {
     }
 
     /// When the bucket would be full again after one more request.
-    fn after_one(&self, limit: &Limit, key: &K, now: Duration) -> Result<Duration, RateExceeded> {
+    fn full_after_one_more(
+        &self,
+        limit: &Limit,
+        key: &K,
+        now: Duration,
+    ) -> Result<Duration, RateExceeded> {
         let rate = limit.rate;
         let interval = limit.rate.interval();
         let full_at = self.full_at.get(&self.bucket(limit, key)).map_or(now, |at| now.max(*at));

@@ -24,7 +24,10 @@ impl FromStr for Network {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let (address, length) = text.split_once('/').map_or((text, None), |(a, l)| (a, Some(l)));
+        let (address, length) = match text.split_once('/') {
+            Some((address, length)) => (address, Some(length)),
+            None => (text, None),
+        };
         let address: IpAddr = address.trim().parse().map_err(drop)?;
         let most: u32 = if address.is_ipv4() { 32 } else { 128 };
         let length = length.map_or(Ok(most), |length| length.trim().parse().map_err(drop))?;

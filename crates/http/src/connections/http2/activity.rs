@@ -42,7 +42,9 @@ impl Activity {
         if state.is_closed {
             return Err(Refusal("this connection has got GOAWAY: open another one"));
         }
-        if state.open > 0 && self.shared.multiplexed.try_acquire().map(|it| it.forget()).is_err() {
+        if state.open > 0
+            && self.shared.multiplexed.try_acquire().map(|permit| permit.forget()).is_err()
+        {
             return Err(Refusal(
                 "the node has reached its limit of requests over HTTP/2 (`http.multiplexed_max`): retry",
             ));

@@ -7,7 +7,8 @@ use axum::response::Response;
 
 /// Moves `:authority` into `Host` (RFC 9113, 8.3.1), and joins the cookies that a browser has split (8.2.3).
 pub(super) fn as_of_http1<B>(request: &mut Request<B>) {
-    let authority = request.uri().authority().map(|it| HeaderValue::from_str(it.as_str()));
+    let authority =
+        request.uri().authority().map(|authority| HeaderValue::from_str(authority.as_str()));
     if let Some(Ok(host)) = authority {
         request.headers_mut().insert(HOST, host);
     }
@@ -30,5 +31,5 @@ pub(super) fn for_http2(response: &mut Response) -> bool {
         *response.body_mut() = Body::empty();
     }
     let connection = response.headers_mut().remove(CONNECTION);
-    connection.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"close"))
+    connection.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"))
 }

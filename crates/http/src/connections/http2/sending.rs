@@ -100,7 +100,7 @@ impl HttpBody for PacedBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let chunk = self.get_mut().poll_chunk(cx);
-        HAS_CHUNK.with(|it| it.set(Some(chunk.is_ready())));
+        HAS_CHUNK.with(|has_chunk| has_chunk.set(Some(chunk.is_ready())));
         chunk
     }
 
@@ -110,6 +110,6 @@ impl HttpBody for PacedBody {
 
     fn size_hint(&self) -> SizeHint {
         let exact = self.body.size_hint().exact();
-        exact.map_or_else(SizeHint::new, |it| SizeHint::with_exact(it + self.rest.len() as u64))
+        exact.map_or_else(SizeHint::new, |size| SizeHint::with_exact(size + self.rest.len() as u64))
     }
 }

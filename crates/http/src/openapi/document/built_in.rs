@@ -111,7 +111,9 @@ impl BuiltIn {
             }
         }
         let query = self.query.iter();
-        parameters.extend(query.map(|it| in_query(it.name, it.description, it.kind.schema())));
+        parameters.extend(query.map(|parameter| {
+            in_query(parameter.name, parameter.description, parameter.kind.schema())
+        }));
         parameters.extend(self.for_operators.then(trace_context));
         let audience =
             if self.for_operators { Audience::Operators } else { document.access.metrics };

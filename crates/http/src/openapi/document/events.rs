@@ -67,7 +67,7 @@ pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
 
 /// `shop.order-line` becomes `ShopOrderLine`.
 fn camel_case(name: &str) -> String {
-    let words = name.split(|it: char| !it.is_ascii_alphanumeric());
+    let words = name.split(|char: char| !char.is_ascii_alphanumeric());
     let parts = words.filter_map(|word| word.split_at_checked(1));
     parts.map(|(first, rest)| first.to_ascii_uppercase() + rest).collect()
 }

@@ -20,8 +20,9 @@ pub(super) fn add(
 ) {
     let Operation { method, path, policy, fields, .. } = operation;
     let added = document.components.add(&operation.schema);
-    let field =
-        |name: &str| fields.by_name.get(name).map_or_else(text, |it| added.part(it.schema.clone()));
+    let field = |name: &str| {
+        fields.by_name.get(name).map_or_else(text, |field| added.part(field.schema.clone()))
+    };
     let mut parameters = parameters::of_path(path, field);
     // Server-filled fields, like path fields, are not in the body or the query string.
     let mut given = operation.path_params();
@@ -53,7 +54,9 @@ pub(super) fn add(
         described["requestBody"] = Value::Null;
         if let Some(responses) = described["responses"].as_object_mut() {
             let problems = document.problems(policy, &[404], operation.rejections);
-            responses.retain(|status, _| !OF_A_BODY.iter().any(|it| it.to_string() == *status));
+            responses.retain(|status, _| {
+                !OF_A_BODY.iter().any(|of_body| of_body.to_string() == *status)
+            });
             responses.insert("404".to_owned(), problems["404"].clone());
         }
         document.add(&Method::GET, answer_path, described);
@@ -181,9 +184,13 @@ fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Option<Val
 
 fn responses(document: &mut Document<'_>, operation: &Operation) -> Value {
     let is_recorded = operation.is_command && operation.handler != Handler::Plain;
-    let of_a_body = OF_A_BODY.into_iter().filter(|_| operation.has_body);
-    let mut own: Vec<_> =
-        of_a_body.chain(OF_AN_EFFECT.into_iter().filter(|_| is_recorded)).collect();
+    let mut own = Vec::new();
+    if operation.has_body {
+        own.extend(OF_A_BODY);
+    }
+    if is_recorded {
+        own.extend(OF_AN_EFFECT);
+    }
     if operation.job.is_some() {
         own.push(404);
     }
@@ -191,10 +198,12 @@ fn responses(document: &mut Document<'_>, operation: &Operation) -> Value {
         own.push(403);
     }
     let mut responses = document.problems(&operation.policy, &own, operation.rejections);
-    let reply = operation.reply.as_ref().map(|reply| match operation.is_paged {
+    let reply = operation.reply.as_ref().map(|reply| {
+        if !operation.is_paged {
+            return document.components.reply(reply);
+        }
         // In place, because `Paged` has one name for all types of items.
-        true => document.components.add(reply).part(reply.root.clone()),
-        false => document.components.reply(reply),
+        document.components.add(reply).part(reply.root.clone())
     });
     let (status, description) = match reply {
         _ if operation.creates => ("201", "Created"),

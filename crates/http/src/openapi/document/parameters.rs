@@ -29,7 +29,7 @@ pub(super) fn of_path(path: &str, schema_of: impl Fn(&str) -> Value) -> Vec<Valu
         let mut schema = schema_of(name);
         // No route matches an empty segment.
         if schema["type"] == "string"
-            && ["minLength", "format"].iter().all(|it| schema[it].is_null())
+            && ["minLength", "format"].iter().all(|keyword| schema[keyword].is_null())
         {
             schema["minLength"] = json!(1);
         }

@@ -44,7 +44,7 @@ const ONLY_OVER_HTTP: &[(&str, u16)] = &[
 /// The statuses that each route of the program may give.
 const ALWAYS: [u16; 6] = [400, 412, 422, 500, 503, 504];
 
-/// The usual causes of 422, after one that the program has added.
+/// The usual reasons for 422. They follow the program's own reason.
 const ALSO_422: &str =
     "Or the position is of another journal, or the key was used with another body";
 
@@ -58,7 +58,9 @@ impl Document<'_> {
         let is_limited = has_callers || policy.rate.is_some() || has_rate;
         let has_total = self.access.rates.total.is_some() && policy.audience().has_total_limits();
         let mut statuses: BTreeSet<_> = ALWAYS.iter().chain(own).copied().collect();
-        statuses.extend([401, 403].into_iter().filter(|_| is_guarded));
+        if is_guarded {
+            statuses.extend([401, 403]);
+        }
         statuses.extend((is_limited || has_total).then_some(429));
         statuses.extend(rejections.unwrap_or_default().iter().map(|(_, kind)| kind.status()));
         let mut responses = other_errors(&|description| self.error(description));
@@ -172,8 +174,10 @@ mod tests {
     #[test]
     fn each_code_of_the_manual_is_known_with_its_status() {
         let manual = include_str!("../../../../../docs/reference/faults.md");
-        let table =
-            manual.split("## Only over HTTP").nth(1).and_then(|it| it.split("\n## ").next());
+        let table = manual
+            .split("## Only over HTTP")
+            .nth(1)
+            .and_then(|section| section.split("\n## ").next());
         let rows = table.expect("the section").lines().filter(|line| line.starts_with("| `"));
         let mut count = 0;
         for row in rows {
@@ -181,7 +185,7 @@ mod tests {
             // The code of an event in a stream has several.
             let Ok(status) = cells[2].parse() else { continue };
             for code in cells[1].split(", ").map(|code| code.trim_matches('`')) {
-                assert!(codes_of_framework(status).any(|it| it == code), "{code}");
+                assert!(codes_of_framework(status).any(|known| known == code), "{code}");
                 count += 1;
             }
         }

@@ -67,8 +67,8 @@ impl<'a> Security<'a> {
             Audience::CallersAndOperators => admit_callers(none),
             Audience::Monitors => admit_callers(&[METRICS_GRANT.to_owned()]),
         }
-        if let (Audience::Monitors | Audience::Operators, Some(grant)) =
-            (audience, &self.access.operator_grant)
+        if matches!(audience, Audience::Monitors | Audience::Operators)
+            && let Some(grant) = &self.access.operator_grant
         {
             admit_callers(std::slice::from_ref(grant));
         }

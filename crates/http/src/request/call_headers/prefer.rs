@@ -52,8 +52,10 @@ fn seconds(text: &str) -> WaitPreference {
         );
     }
     // `f64` would accept signs and exponents.
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let seconds = text.parse::<f64>().ok().filter(|_| is_plain);
+    if !text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        return WaitPreference::Ignored;
+    }
+    let seconds = text.parse::<f64>().ok();
     let wait = seconds.map(|seconds| Duration::from_secs_f64(seconds.min(WAIT_MAX.as_secs_f64())));
     wait.filter(|wait| !wait.is_zero()).map_or(WaitPreference::Ignored, WaitPreference::Applied)
 }

@@ -1,4 +1,4 @@
-//! The only part of reading a request that knows the type of its message.
+//! Decodes a message of a known type, for the code that reads requests of any type.
 //!
 //! A `Deserialize` is compiled once for each type of deserializer. So no such type here depends on the message or on a
 //! closure, and all messages share the code for the types of their fields.

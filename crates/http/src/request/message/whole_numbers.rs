@@ -18,7 +18,7 @@ pub(super) fn as_integers(json: &[u8]) -> Option<Vec<u8>> {
         let length = match first {
             b'"' => length_of_string(rest),
             b'-' | b'0'..=b'9' => {
-                rest.iter().take_while(|it| b"+-.0123456789eE".contains(it)).count()
+                rest.iter().take_while(|byte| b"+-.0123456789eE".contains(byte)).count()
             }
             _ => 1,
         };
@@ -48,7 +48,9 @@ fn length_of_string(json: &[u8]) -> usize {
 fn integer(token: &[u8]) -> Option<String> {
     let text = str::from_utf8(token).ok()?;
     let (sign, number) = text.strip_prefix('-').map_or(("", text), |number| ("-", number));
-    if !number.starts_with(|it: char| it.is_ascii_digit()) || !number.contains(['.', 'e', 'E']) {
+    if !number.starts_with(|first: char| first.is_ascii_digit())
+        || !number.contains(['.', 'e', 'E'])
+    {
         return None;
     }
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));

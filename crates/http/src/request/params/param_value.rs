@@ -176,7 +176,9 @@ impl<'de> Deserializer<'de> for ParamValue<'de> {
             return visitor.visit_unit();
         }
         let shape = self.shape();
-        if let Some(text) = self.json().filter(|_| !shape.is_list()) {
+        if !shape.is_list()
+            && let Some(text) = self.json()
+        {
             return from_json!(text, deserialize_any(visitor));
         }
         if shape.is_list() || matches!(self.texts, Texts::All(texts) if texts.len() != 1) {
@@ -259,7 +261,8 @@ impl<'de> Deserializer<'de> for ParamValue<'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         // In JSON, a variant without fields has quotes.
-        let quoted = || self.text().ok().filter(|it| it.starts_with('"') && self.shape().is_json());
+        let quoted =
+            || self.text().ok().filter(|text| text.starts_with('"') && self.shape().is_json());
         match self.json().or_else(quoted) {
             Some(text) => from_json!(text, deserialize_enum(name, variants, visitor)),
             None => visitor.visit_enum(IntoDeserializer::<Error>::into_deserializer(self.text()?)),
@@ -359,7 +362,7 @@ mod tests {
     #[test]
     fn a_tuple_takes_no_more_items_than_it_has_fields() {
         let fields = Fields::default();
-        let texts = ["1", "2", "3"].map(|it| ("r".into(), it.into()));
+        let texts = ["1", "2", "3"].map(|text| ("r".into(), text.into()));
         let pair = |texts| <(u8, u8)>::deserialize(ParamValue::all(&fields, "r", texts)).ok();
         assert_eq!((pair(&texts[..2]), pair(&texts)), (Some((1, 2)), None));
     }

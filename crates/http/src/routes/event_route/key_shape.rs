@@ -39,7 +39,9 @@ impl KeyShape {
 
     fn fit(category: &str, keys: &[Fields], params: &[&str]) -> Result<Self, String> {
         let fitting: Vec<_> = keys.iter().filter(|key| fits(key, params)).collect();
-        if let ([], [key, ..]) = (&*fitting, keys) {
+        if fitting.is_empty()
+            && let Some(key) = keys.first()
+        {
             let names: Vec<_> = key.iter().map(|(name, _)| format!("`{name}`")).collect();
             return Err(format!(
                 "the key of `{category}` is {}: the path needs one parameter for each of these fields, in this \

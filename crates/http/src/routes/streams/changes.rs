@@ -44,7 +44,7 @@ pub(crate) struct Changes {
 impl Changes {
     /// Waits for a change. For a query that `is_idle`, the commits of other tenants count only after a while.
     pub(crate) async fn next(&mut self, host: &dyn Host, is_idle: bool) {
-        if let Some(own) = self.own.as_mut().filter(|_| is_idle) {
+        if is_idle && let Some(own) = &mut self.own {
             let _ = timeout(host, FOREIGN_INTERVAL, own.changed()).await;
         }
         self.all.changed().await.expect("the endpoint holds the sender");

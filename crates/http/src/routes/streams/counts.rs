@@ -96,7 +96,8 @@ impl OpenCounts {
 
     pub(super) fn remove(&mut self, client: Option<Client>) {
         self.all -= 1;
-        if let Some((client, count @ 2..)) = client.and_then(|it| self.by_client.remove_entry(&it))
+        if let Some((client, count @ 2..)) =
+            client.and_then(|client| self.by_client.remove_entry(&client))
         {
             self.by_client.insert(client, count - 1);
         }

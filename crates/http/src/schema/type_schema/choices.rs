@@ -31,9 +31,9 @@ fn differ(one: &Value, other: &Value, definitions: &[Definition], depth: usize) 
             return parts.iter().rev().any(|part| differ(part, other));
         }
     }
-    let kinds = |schema| types(schema).map(|it| if it == "integer" { "number" } else { it });
+    let kinds = |schema| types(schema).map(|kind| if kind == "integer" { "number" } else { kind });
     let are_disjoint = |one: &[&str], other: &[&str]| {
-        !one.is_empty() && !other.is_empty() && !one.iter().any(|it| other.contains(it))
+        !one.is_empty() && !other.is_empty() && !one.iter().any(|kind| other.contains(kind))
     };
     let texts = |schema| list(schema, "enum").iter().filter_map(Value::as_str).collect::<Vec<_>>();
     are_disjoint(&Vec::from_iter(kinds(one)), &Vec::from_iter(kinds(other)))

@@ -29,8 +29,10 @@ pub(super) fn fit(schema: &Value, probe: Probe, path: &[Step]) -> Option<usize> 
     }
     let mut parts = 1 + if let Form::Enum(_) = form { texts.len() } else { 0 };
     for (name, part) in properties(schema) {
-        let step = field_step(form, name);
-        parts += 1 + fit(part, probe, &with(path, step)).filter(|_| is_among(name))?;
+        if !is_among(name) {
+            return None;
+        }
+        parts += 1 + fit(part, probe, &with(path, field_step(form, name)))?;
     }
     for (keyword, step) in [("items", Step::Item(0)), ("additionalProperties", Step::MapValue)] {
         if schema[keyword].is_object() {

@@ -87,7 +87,9 @@ impl Linker {
             return repairs::annotate(schema, annotations);
         }
         let known = self.enclosing.len();
-        if let Some((path, Seen { rust, .. })) = place.filter(|_| !is_option(schema)) {
+        if let Some((path, Seen { rust, .. })) = place
+            && !is_option(schema)
+        {
             let name = bare_name(rust).to_owned();
             let derived = schema.clone();
             self.enclosing.push(Enclosing { name, rust, depth: path.len(), derived });
@@ -168,7 +170,7 @@ impl Linker {
             for part in list_mut(schema, keyword) {
                 let is_flattened = form == Form::Map && !part["properties"].is_object();
                 let is_buffered = !wraps && (form == Form::Unknown || is_flattened);
-                let place = place.filter(|_| !is_buffered && part["type"] != "null");
+                let place = if is_buffered || part["type"] == "null" { None } else { place };
                 self.link(part, place);
             }
         }
@@ -177,7 +179,7 @@ impl Linker {
     /// The schema that `name` stands for at `place`.
     fn resolve(&mut self, name: &str, place: Place<'_>) -> Value {
         let rust = place.map(|(_, seen)| seen.rust).filter(|rust| !rust.is_empty());
-        let is_meant = |it: &Definition| it.name == name && it.rust == rust;
+        let is_meant = |definition: &Definition| definition.name == name && definition.rust == rust;
         if let Some(index) = self.definitions.iter().position(is_meant)
             && (rust.is_some() || place.is_none())
         {
@@ -211,23 +213,26 @@ impl Linker {
 
     /// What `ToSchema` has derived for the type `name` at `place`.
     fn derived(&self, name: &str, place: Place<'_>) -> Option<Value> {
-        let listed = self.listed.iter().filter(|(it, _)| it == name);
+        let listed = self.listed.iter().filter(|(listed, _)| listed == name);
         let mut found: Vec<_> = listed.map(|(_, schema)| schema).collect();
         let mut enclosing = self.enclosing.iter().rev();
         if let Some((path, Seen { rust, .. })) = place {
-            let is_same = |it: &&Enclosing| it.rust == rust && it.depth < path.len();
-            if let Some(same) = enclosing.clone().find(is_same).filter(|_| !is_standard(rust)) {
+            let is_same = |outer: &&Enclosing| outer.rust == rust && outer.depth < path.len();
+            if let Some(same) = enclosing.clone().find(is_same)
+                && !is_standard(rust)
+            {
                 return Some(same.derived.clone());
             }
             // The argument of a generic type is not listed, but another type of its name may be.
-            let is_argument = !self.lists_arguments && self.arguments().any(|it| it == rust);
+            let is_argument =
+                !self.lists_arguments && self.arguments().any(|argument| argument == rust);
             let score = |schema: &Value| fit(schema, self.probe, path);
             let best = found.iter().filter_map(|schema| score(schema)).max();
             if is_argument || found.len() > 1 && best.is_some() {
                 found.retain(|schema| best.is_some() && score(schema) == best);
             }
         } else if found.is_empty() {
-            found.extend(enclosing.find(|it| it.name == name).map(|it| &it.derived));
+            found.extend(enclosing.find(|outer| outer.name == name).map(|outer| &outer.derived));
         }
         match &*found {
             [] => None,
@@ -242,7 +247,8 @@ impl Linker {
             return schema;
         }
         // Another route may describe the argument of this generic type.
-        let Some(rust) = self.arguments().find(|it| bare_name(it) == name && !is_standard(it))
+        let Some(rust) =
+            self.arguments().find(|argument| bare_name(argument) == name && !is_standard(argument))
         else {
             return object! {};
         };

@@ -82,7 +82,8 @@ impl Probe {
     /// None if the type has no such place, or does not say what it writes there.
     pub(super) fn at(self, path: &[Step]) -> Option<Seen> {
         let mut seen = self.read(path).seen.get()?;
-        let inner = |rust: &'static str| WRAPPERS.iter().find_map(|it| rust.strip_prefix(it));
+        let inner =
+            |rust: &'static str| WRAPPERS.iter().find_map(|wrapper| rust.strip_prefix(wrapper));
         while let Some(rust) = inner(seen.rust) {
             seen.rust = rust.strip_suffix('>').unwrap_or(rust);
         }
@@ -109,16 +110,17 @@ impl Probe {
         let mut types = BTreeSet::new();
         let mut paths = VecDeque::from([Vec::new()]);
         while let Some(path) = paths.pop_front() {
-            let is_new = |it: &Seen| path.is_empty() || it.rust.is_empty() || types.insert(it.rust);
-            let steps: Vec<_> = match self.at(&path).filter(is_new).map(|it| it.form) {
+            let is_new =
+                |seen: &Seen| path.is_empty() || seen.rust.is_empty() || types.insert(seen.rust);
+            let steps: Vec<_> = match self.at(&path).filter(is_new).map(|seen| seen.form) {
                 Some(Form::Struct(fields)) => {
                     let fields =
-                        fields.iter().filter(|it| !(path.is_empty() && filled.contains(it)));
+                        fields.iter().filter(|field| !(path.is_empty() && filled.contains(field)));
                     names.extend(fields.clone().map(ToString::to_string));
-                    fields.map(|it| Step::Field(it.to_string())).collect()
+                    fields.map(|field| Step::Field(field.to_string())).collect()
                 }
                 Some(Form::Enum(all)) => {
-                    all.iter().map(|it| Step::Variant(it.to_string())).collect()
+                    all.iter().map(|variant| Step::Variant(variant.to_string())).collect()
                 }
                 Some(Form::Tuple(items)) => (0..items).map(Step::Item).collect(),
                 Some(Form::List) => vec![Step::Item(0)],

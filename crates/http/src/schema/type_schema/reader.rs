@@ -59,7 +59,7 @@ impl<'a> Reader<'a> {
     fn of_type(self, rust: &'static str) -> Self {
         // All fields with `deserialize_with` have one name.
         Self {
-            rust: Some(rust).filter(|it| !it.contains("::__DeserializeWith")),
+            rust: Some(rust).filter(|rust| !rust.contains("::__DeserializeWith")),
             is_optional: false,
             ..self
         }

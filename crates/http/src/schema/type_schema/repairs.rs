@@ -69,13 +69,16 @@ pub(super) fn rename_fields(schema: &mut Value, form: Form) {
 /// The one of `names` that is `name`, perhaps in another case.
 pub(super) fn serde_name<'n>(name: &str, names: &[&'n str]) -> Option<&'n str> {
     let plain = |name: &str| name.replace(['_', '-'], "").to_lowercase();
-    let same = names.iter().find(|it| **it == name);
-    same.or_else(|| names.iter().find(|it| plain(it) == plain(name))).copied()
+    let same = names.iter().find(|known| **known == name);
+    same.or_else(|| names.iter().find(|known| plain(known) == plain(name))).copied()
 }
 
 pub(super) fn allow_null(schema: &mut Value) {
-    let is_any = schema.as_object().is_none_or(|all| all.keys().all(|it| is_annotation(it)));
-    if is_any || alternatives(schema).iter().chain([&*schema]).any(|it| has_type(it, "null")) {
+    let is_any =
+        schema.as_object().is_none_or(|all| all.keys().all(|keyword| is_annotation(keyword)));
+    if is_any
+        || alternatives(schema).iter().chain([&*schema]).any(|variant| has_type(variant, "null"))
+    {
         return;
     }
     match schema["type"].as_str() {
@@ -92,9 +95,10 @@ pub(super) fn annotate(schema: &mut Value, from: Value) {
     }
 }
 
-/// Corrects what is wrong whatever the type is.
+/// Makes the corrections that do not depend on the type.
 pub(super) fn correct(schema: &mut Value) {
-    if let (count @ 1.., true) = (list(schema, "prefixItems").len(), schema["items"] == false) {
+    let count = list(schema, "prefixItems").len();
+    if count > 0 && schema["items"] == false {
         schema["minItems"] = json!(count);
     }
     lift_annotations(schema);
@@ -104,7 +108,8 @@ pub(super) fn correct(schema: &mut Value) {
 /// The description of a field with `inline` comes as a second schema, which demands an object.
 fn lift_annotations(schema: &mut Value) {
     let [_, Value::Object(second)] = list(schema, "allOf") else { return };
-    if second.len() > 1 && second.keys().all(|it| it == "type" || is_annotation(it)) {
+    if second.len() > 1 && second.keys().all(|keyword| keyword == "type" || is_annotation(keyword))
+    {
         let mut annotations = schema["allOf"][1].take();
         remove(&mut annotations, "type");
         *schema = schema["allOf"][0].take();
@@ -116,7 +121,8 @@ fn correct_flattened(schema: &mut Value) {
     let mut others = None;
     for part in list_mut(schema, "allOf") {
         // A flattened `None` has no fields, and is not `null`.
-        if let Some(at) = list(part, "oneOf").iter().position(|it| types(it).eq(["null"])) {
+        if let Some(at) = list(part, "oneOf").iter().position(|variant| types(variant).eq(["null"]))
+        {
             part["oneOf"][at] = object! { "type": "object" };
             part["anyOf"] = remove(part, "oneOf").unwrap_or_default();
         }

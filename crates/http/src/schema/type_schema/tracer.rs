@@ -33,7 +33,8 @@ impl<'a> Tracer<'a> {
 
     /// The schema of the value at `path`.
     pub(super) fn trace(&mut self, path: &[Step]) -> Value {
-        let Some(seen) = self.probe.at(path).filter(|_| path.len() <= PATH_MAX) else {
+        let seen = if path.len() <= PATH_MAX { self.probe.at(path) } else { None };
+        let Some(seen) = seen else {
             self.is_complete = false;
             return object! {};
         };
@@ -50,8 +51,10 @@ impl<'a> Tracer<'a> {
             return self.inline(path, seen);
         }
         let rust = Some(seen.rust);
-        if let Some(index) =
-            self.definitions.iter().position(|it| it.rust == rust && it.name == name)
+        if let Some(index) = self
+            .definitions
+            .iter()
+            .position(|definition| definition.rust == rust && definition.name == name)
         {
             self.is_recursive |= self.definitions[index].schema.is_null();
             return reference(index);

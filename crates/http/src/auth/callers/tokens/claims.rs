@@ -60,7 +60,7 @@ impl ClaimRules {
     }
 
     pub(super) fn check_audience(&self, claims: &Claims) -> Result<(), String> {
-        // Only the first: a token that names this client may be bound to another API.
+        // Only the first claim that is present counts: a token may name this client in one, and another API in `aud`.
         let given = items(&self.audience_claims).filter_map(|claim| find(claims, claim));
         let given = given.map(texts).find(|texts| !texts.is_empty()).unwrap_or_default();
         if given.is_empty() {
@@ -161,7 +161,7 @@ fn each(value: &Value) -> &[Value] {
 
 /// True if `given` is `value`, or is a list with it.
 fn has(given: &Value, value: &str) -> bool {
-    each(given).iter().any(|one| match one {
+    each(given).iter().any(|item| match item {
         Value::Bool(truth) => value.parse() == Ok(*truth),
         other => name(other).is_some_and(|text| text == value),
     })
@@ -176,9 +176,10 @@ fn texts(value: &Value) -> Vec<&str> {
 /// write a list of one so, and the role `Platform Administrator` must not grant `Administrator`.
 fn grants<'c>(claim: &str, value: &'c Value) -> Vec<&'c str> {
     let claim = claim.to_ascii_lowercase();
-    let has_names = ["role", "group"].iter().any(|it| claim.trim_end_matches('s').ends_with(it));
+    let is_role_or_group =
+        ["role", "group"].iter().any(|kind| claim.trim_end_matches('s').ends_with(kind));
     match value.as_str() {
-        Some(text) if !has_names => text.split_whitespace().collect(),
+        Some(text) if !is_role_or_group => text.split_whitespace().collect(),
         _ => texts(value),
     }
 }

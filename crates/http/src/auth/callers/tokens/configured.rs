@@ -23,7 +23,7 @@ impl Tokens {
         settings.tenant_claim.assign(&mut rules.tenant)?;
         settings.only_grant_claims.assign(&mut rules.grants)?;
         let required = required_claims(&settings.required_claims.get()?.unwrap_or_default())?;
-        // Those of the program stay for other claims.
+        // A setting replaces the program's values only for the claims that it names.
         rules.required.retain(|(claim, _)| !required.iter().any(|(other, _)| other == claim));
         rules.required.extend(required);
         settings.types.assign(&mut tokens.types)?;

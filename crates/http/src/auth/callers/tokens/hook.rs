@@ -15,7 +15,7 @@ type Function = dyn Fn(Principal, &Value) -> Result<Principal, AuthenticationErr
 pub(super) struct Hook(pub(super) Arc<Function>);
 
 impl Hook {
-    /// The result ends no later than `caller`.
+    /// Runs the function. It cannot extend the expiry of `caller`.
     pub(super) async fn run(
         &self,
         caller: Principal,

@@ -44,8 +44,9 @@ impl Issuers {
 
     /// True if metadata that names `issuer` is about this one.
     pub(super) fn contains(&self, issuer: &str) -> bool {
-        items(&self.0)
-            .any(|own| is_same(own, issuer) || pattern(own).is_some_and(|it| is_same(&it, issuer)))
+        items(&self.0).any(|own| {
+            is_same(own, issuer) || pattern(own).is_some_and(|pattern| is_same(&pattern, issuer))
+        })
     }
 }
 
@@ -53,7 +54,7 @@ impl Issuers {
 /// and names the issuer of each.
 pub(super) fn may_sign(issuer_of_key: &str, claims: &Claims) -> bool {
     let mut owners = issuer_of_key.split('/').filter(|part| is_tenant(part)).peekable();
-    owners.peek().is_none() || tenant(claims).is_none_or(|own| owners.any(|it| it == own))
+    owners.peek().is_none() || tenant(claims).is_none_or(|own| owners.any(|owner| owner == own))
 }
 
 /// The issuer with [`TENANT`], if `own` stands for many tenants.
@@ -67,7 +68,8 @@ fn pattern(own: &str) -> Option<String> {
 }
 
 fn tenant(claims: &Claims) -> Option<&str> {
-    let is_segment = |id: &&str| id.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    let is_segment =
+        |id: &&str| id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     claims.get("tid")?.as_str().filter(|id| !id.is_empty()).filter(is_segment)
 }
 

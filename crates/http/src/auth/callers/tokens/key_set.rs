@@ -122,9 +122,10 @@ impl Key {
         };
         let point = |size| Some([vec![4], coordinate("x", size)?, coordinate("y", size)?].concat());
         // .NET writes an empty list for none.
-        let operations = jwk.get("key_ops").and_then(Value::as_array).filter(|it| !it.is_empty());
+        let operations =
+            jwk.get("key_ops").and_then(Value::as_array).filter(|list| !list.is_empty());
         if text("use").is_some_and(|purpose| purpose != "sig")
-            || operations.is_some_and(|all| !all.iter().any(|one| one == "verify"))
+            || operations.is_some_and(|list| !list.iter().any(|operation| operation == "verify"))
         {
             return None;
         }

@@ -33,7 +33,7 @@ pub(super) struct KeyStore {
     task: Mutex<Task>,
 }
 
-/// What requests ask of the task.
+/// The refreshes that requests have asked the task for.
 #[derive(Default)]
 struct Wanted {
     refreshes: Mutex<Refreshes>,
@@ -91,12 +91,12 @@ impl KeyStore {
     ) -> Result<Arc<Keys>, AccessError> {
         check_algorithm(jwt).map_err(AccessError::Unauthenticated)?;
         let mut checked = None::<(Arc<Keys>, String)>;
-        let mut proof = 0;
+        let mut deciding = 0;
         let deadline = self.host.now() + REFRESH_WAIT;
         for step in [Step::Now, Step::AfterRunningRefresh, Step::AfterNewRefresh] {
             if step == Step::AfterNewRefresh {
                 let mut refreshes = self.wanted.refreshes.lock();
-                proof = jwt.key_id.as_deref().map_or(0, |id| refreshes.proof_for(id));
+                deciding = jwt.key_id.as_deref().map_or(0, |id| refreshes.deciding_refresh(id));
                 if refreshes.ask(self.host.now()) {
                     self.wanted.added.notify_one();
                 }
@@ -104,8 +104,9 @@ impl KeyStore {
             if step != Step::Now {
                 self.wait_for_refreshes(deadline).await;
             }
-            let is_new =
-                |keys: &Arc<Keys>| checked.as_ref().is_none_or(|(it, _)| !Arc::ptr_eq(it, keys));
+            let is_new = |keys: &Arc<Keys>| {
+                checked.as_ref().is_none_or(|(tried, _)| !Arc::ptr_eq(tried, keys))
+            };
             let Some(keys) = self.current().filter(is_new) else { continue };
             if keys.set.has_key_of(jwt) {
                 throttle()?;
@@ -117,8 +118,8 @@ impl KeyStore {
         }
         let state = self.state.borrow();
         let issuer = &self.issuer;
-        // An unknown key may be a new one, and a client logs its user out after 401.
-        let is_unpublished = state.failure.is_none() && state.refreshed >= Some(proof);
+        // A client logs its user out after 401. So an unknown key gets 503, until a later refresh has not found it.
+        let is_unpublished = state.failure.is_none() && state.refreshed >= Some(deciding);
         Err(match checked {
             Some((keys, why)) if keys.set.has_key_of(jwt) || is_unpublished => {
                 AccessError::Unauthenticated(why)
@@ -213,7 +214,8 @@ impl Keys {
             // Evicts a quarter or more, so that eviction is rare. An evicted token is simply verified again.
             let mut room = REMEMBERED_MAX * 3 / 4;
             remembered.retain(|_, caller| {
-                let is_kept = room > 0 && caller.until.is_some_and(|it| now_ms < it.as_millis());
+                let is_kept =
+                    room > 0 && caller.until.is_some_and(|until| now_ms < until.as_millis());
                 room -= usize::from(is_kept);
                 is_kept
             });

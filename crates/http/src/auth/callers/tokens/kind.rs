@@ -24,7 +24,8 @@ pub(super) fn check(
         None => !given.contains('+') || given == "at+jwt" || given.ends_with("-at+jwt"),
     };
     if !is_accepted {
-        let expected = types.map_or("an access token".to_owned(), |it| format!("one with `{it}`"));
+        let expected =
+            types.map_or("an access token".to_owned(), |types| format!("one with `{types}`"));
         return Err(format!("the token has the type `{given}`: send {expected}"));
     }
     // RFC 8417, 2.2. The tokens of a logout need no type.

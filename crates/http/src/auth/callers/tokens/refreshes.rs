@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The pause between refreshes that tokens cause, so that forged ones cannot flood the issuer.
 pub(super) const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 
-/// Beyond it all are forgotten, and their tokens get 503 once more.
+/// The most unknown key ids that are remembered. At the limit all are forgotten, and their tokens get 503 once more.
 const UNKNOWN_MAX: usize = 1024;
 
 /// The refreshes that tokens have asked for. They have numbers from 1, and 0 is the read at the start.
@@ -22,7 +22,7 @@ pub(super) struct Refreshes {
 
 impl Refreshes {
     /// The number of the refresh that must find the key `id` if the issuer has it.
-    pub(super) fn proof_for(&mut self, id: &str) -> u64 {
+    pub(super) fn deciding_refresh(&mut self, id: &str) -> u64 {
         if self.unknown.len() >= UNKNOWN_MAX {
             self.unknown.clear();
         }
@@ -33,7 +33,7 @@ impl Refreshes {
     pub(super) fn ask(&mut self, now: Duration) -> bool {
         let is_due = self.asked_at.is_none_or(|at| now.saturating_sub(at) >= REFRESH_PAUSE);
         if is_due {
-            self.last = self.last + 1;
+            self.last += 1;
             self.asked_at = Some(now);
         }
         is_due
