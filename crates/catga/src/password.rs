@@ -11,7 +11,7 @@ use crate::Private;
 /// A password in a command or a query. It reaches the handler, and nothing of it reaches the disk, not even a hash.
 ///
 /// Clients send it as a string. Like a [`Private`] value, it appears in no log and no error. Only Catga can serialize it,
-/// to pass the message to another node. So an event, a reply, a send or a saga with a password fails. An inbox
+/// to pass the message to another node. So an event, a reply, a job or a saga with a password fails. An inbox
 /// leaves such a message at its source, and waits.
 ///
 /// A retry that differs only in its password gets the first answer. So a handler that checks a password takes no `Tx`,

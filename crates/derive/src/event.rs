@@ -137,13 +137,14 @@ fn kinds_of(
 ) -> Option<TokenStream> {
     let Data::Struct(data) = &item.data else { return None };
     let describe = |wanted: &Member| {
-        let (_, field) = data.fields.members().zip(&data.fields).find(|(it, _)| it == wanted)?;
+        let (_, field) =
+            data.fields.members().zip(&data.fields).find(|(member, _)| member == wanted)?;
         let name = text(wanted);
         let ty = &field.ty;
         let name = name.trim_start_matches("r#");
         Some(quote!((#name, #root::__private::KindOf::<#ty>::get())))
     };
-    let fields: Vec<_> = fields.map(|it| describe(&it)).collect::<Option<_>>()?;
+    let fields: Vec<_> = fields.map(|member| describe(&member)).collect::<Option<_>>()?;
     fields.first()?;
     Some(quote! {
         fn #function() -> ::std::vec::Vec<(&'static str, #root::__private::KeyType)> {

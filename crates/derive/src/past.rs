@@ -47,7 +47,9 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let number = number.map_or_else(|| quote!(1), |number| quote!(#number));
     let format = format.map_or_else(|| quote!(#root::MessagePack), |format| quote!(#format));
     let fields = match &item.data {
-        Data::Struct(data) => data.fields.members().map(|it| quote!(#it).to_string()).collect(),
+        Data::Struct(data) => {
+            data.fields.members().map(|member| quote!(#member).to_string()).collect()
+        }
         _ => Vec::new(),
     };
     let fields = fields.iter().map(|name| name.trim_start_matches("r#"));

@@ -158,9 +158,12 @@ fn expand(
 /// Generates `ANNOTATED_FIELDS`, if there are any.
 fn annotated_fields(data: &Data) -> Option<TokenStream> {
     let fields = fields_of(data);
-    let may_hide = |it: &Attribute| it.path().is_ident("serde") || it.path().is_ident("schema");
+    let may_hide = |attribute: &Attribute| {
+        attribute.path().is_ident("serde") || attribute.path().is_ident("schema")
+    };
     let annotated = fields.into_iter().filter(|field| field.attrs.iter().any(may_hide));
-    let names: Vec<_> = annotated.filter_map(|it| Some(it.ident.as_ref()?.to_string())).collect();
+    let names: Vec<_> =
+        annotated.filter_map(|field| Some(field.ident.as_ref()?.to_string())).collect();
     (!names.is_empty())
         .then(|| quote! { const ANNOTATED_FIELDS: &'static [&'static str] = &[#(#names),*]; })
 }

@@ -65,7 +65,7 @@ pub struct Context {
     pub principal: Option<Arc<str>>,
     /// The tenant.
     pub tenant: Option<Arc<str>>,
-    /// The grants of the caller. They reach the handler on any node, and are not recorded: subscribers, sends and
+    /// The grants of the caller. They reach the handler on any node, and are not recorded: subscribers, jobs and
     /// sagas have none.
     pub grants: Grants,
     /// The W3C trace context.
@@ -76,17 +76,17 @@ pub struct Context {
     pub deadline: Option<Duration>,
     /// The position that the caller has seen. The call never reads an older state.
     pub after: Option<Position>,
-    /// The delivery, send or step in which the context was [current](Self::current). It is the cause of the sagas that
+    /// The delivery, job or step in which the context was [current](Self::current). It is the cause of the sagas that
     /// the call begins.
     #[doc(hidden)]
     pub job: JobHandle,
-    /// How many attempts at the delivery, message, send or step have failed before this one.
+    /// How many attempts at the delivery, message, job or step have failed before this one.
     #[doc(hidden)]
     pub failed_attempts: u32,
     /// The wall time of the [occurrence](Self::occurrence) that runs; zero if there is none.
     #[doc(hidden)]
     pub occurrence_ms: u64,
-    /// Set if the command is a send or a step of another application. No nested call inherits it.
+    /// Set if the command is a job or a step of another application. No nested call inherits it.
     #[doc(hidden)]
     pub receipt: Option<Arc<ReceiptRecord>>,
     /// Set if the command comes from an HTTP route, with a key. No nested call inherits it.
@@ -110,7 +110,7 @@ impl RouteRequest {
     pub const NONE: Self = Self { route: 0, digest: 0, key_scope: None };
 }
 
-/// The record by which the effect of a command names the send or the step of another application that it answers. Only
+/// The record by which the effect of a command names the job or the step of another application that it answers. Only
 /// the runtime knows its format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceiptRecord {
@@ -121,7 +121,7 @@ pub struct ReceiptRecord {
 }
 
 impl Context {
-    /// The number of the attempt, from 1, in a subscriber and in the handler of a send, a step or an inbox's message.
+    /// The number of the attempt, from 1, in a subscriber and in the handler of a job, a step or an inbox's message.
     /// It is 1 in a direct call.
     ///
     /// Only the failures that count against the [`Retry`](crate::Retry) raise it. So an attempt can have the same

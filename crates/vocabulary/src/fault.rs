@@ -225,9 +225,9 @@ codes! {
     SagaFailed = "saga-failed", Mismatch, Unknown;
     /// A step of a saga has used up its time or its attempts.
     StepTimedOut = "step-timed-out", Deadline, Unknown;
-    /// There is no such saga, send or schedule.
+    /// There is no such saga, job or schedule.
     NotFound = "not-found", Invalid, NotExecuted;
-    /// The state of the saga, send or schedule does not allow the request.
+    /// The state of the saga, job or schedule does not allow the request.
     WrongState = "wrong-state", Mismatch, NotExecuted;
     /// A bug of the framework, or a fault of the program itself.
     Internal = "internal", Internal, NotExecuted;
@@ -280,7 +280,7 @@ impl Fault {
 
     /// An [internal](Self::internal) fault with the text of any error and its causes: `.map_err(Fault::from_error)?`.
     ///
-    /// A step, a send or a delivery that fails with it is retried. If one of the causes is a fault itself, that fault
+    /// A step, a job or a delivery that fails with it is retried. If one of the causes is a fault itself, that fault
     /// decides whether and when. A caller over HTTP does not get the message.
     ///
     /// Only the innermost cause counts: it must be a fault, or print one in its `Display`. Logs and dead letters show
@@ -391,7 +391,7 @@ impl Fault {
         self
     }
 
-    /// Sets the time after which a retry may succeed. A delivery, send or step that fails with this fault waits that
+    /// Sets the time after which a retry may succeed. A delivery, job or step that fails with this fault waits that
     /// long for its next attempt, up to an hour.
     #[must_use]
     pub fn with_retry_after(mut self, time: Duration) -> Self {
@@ -465,7 +465,7 @@ impl Fault {
         self.0.wrapped = None;
     }
 
-    /// Makes this the fault of a call, such as one about a saga or a send. It may quote a name that the program has made,
+    /// Makes this the fault of a call, such as one about a saga or a job. It may quote a name that the program has made,
     /// so a caller does not read its text if a handler passes it on.
     #[doc(hidden)]
     #[must_use]
@@ -542,4 +542,4 @@ pub struct FieldFault {
     pub what: String,
 }
 
-crate::format_by!(Display for FieldFault, |it, f| write!(f, "{}: {}", it.field, it.what));
+crate::format_by!(Display for FieldFault, |fault, f| write!(f, "{}: {}", fault.field, fault.what));

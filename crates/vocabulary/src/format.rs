@@ -111,9 +111,9 @@ impl DecodeError {
     }
 }
 
-crate::format_by!(Display for EncodeError, |it, f| f.write_str(&it.0));
+crate::format_by!(Display for EncodeError, |error, f| f.write_str(&error.0));
 
-crate::format_by!(Display for DecodeError, |it, f| f.write_str(&it.0));
+crate::format_by!(Display for DecodeError, |error, f| f.write_str(&error.0));
 
 impl std::error::Error for EncodeError {}
 impl std::error::Error for DecodeError {}

@@ -16,7 +16,7 @@ macro_rules! debug_struct {
     };
 }
 
-/// Implements a formatting trait by one expression, as in `format_by!(Display for Tag, |it, f| f.write_str(&it.0))`.
+/// Implements a formatting trait by one expression, as in `format_by!(Display for Tag, |tag, f| f.write_str(&tag.0))`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! format_by {

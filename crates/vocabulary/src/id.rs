@@ -42,7 +42,7 @@ impl MessageId {
     }
 }
 
-crate::format_by!(Display for MessageId, |it, f| write!(f, "{}.{}", it.session.0, it.sequence));
+crate::format_by!(Display for MessageId, |id, f| write!(f, "{}.{}", id.session.0, id.sequence));
 
 /// The name of a node (`NODE_ID`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,7 +60,7 @@ impl NodeName {
     }
 }
 
-crate::format_by!(Display for NodeName, |it, f| f.write_str(&it.0));
+crate::format_by!(Display for NodeName, |name, f| f.write_str(&name.0));
 
 /// A wall-clock time: milliseconds since the Unix epoch, UTC.
 ///

@@ -82,7 +82,7 @@ impl<T, F> Hash for Personal<T, F> {
     }
 }
 
-crate::debug_struct!([T, F] Personal<T, F>, |it| person: it.person());
+crate::debug_struct!([T, F] Personal<T, F>, |personal| person: personal.person());
 
 /// The id of a person as it is stored: the parts of the key, separated by `/`. Within a part, `/` and `%` are
 /// percent-encoded.

@@ -21,7 +21,7 @@ impl Offset {
     }
 }
 
-crate::format_by!(Display for Offset, |it, f| fmt::Display::fmt(&it.0, f));
+crate::format_by!(Display for Offset, |offset, f| fmt::Display::fmt(&offset.0, f));
 
 /// A position in the journal, such as that of an event, or the latest one that a caller has seen.
 ///

@@ -1,4 +1,4 @@
-//! The retry policy that subscribers, inboxes, sends, steps and guards share.
+//! The retry policy that subscribers, inboxes, jobs, steps and guards share.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const DELAY_MIN: Duration = Duration::from_millis(1);
 /// A retry policy: how many attempts are made, and how long the delays between them are. The default is 3 attempts,
 /// with delays from 2 s.
 ///
-/// A [subscriber](crate::Subscriber::RETRY), an inbox, a [send](crate::SendOptions::retry), a schedule, a
+/// A [subscriber](crate::Subscriber::RETRY), an inbox, a [job](crate::SendOptions::retry), a schedule, a
 /// [step](crate::saga::Step::retry) and `Outside::retry_with` each take one.
 ///
 /// ```
@@ -25,7 +25,7 @@ const DELAY_MIN: Duration = Duration::from_millis(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Retry {
-    // The runtime stores these fields with a send.
+    // The runtime stores these fields with a job.
     #[doc(hidden)]
     pub attempts: u32,
     #[doc(hidden)]

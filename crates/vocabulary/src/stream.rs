@@ -131,8 +131,10 @@ impl StreamName {
     /// assert_eq!(names, [StreamName::new("note", "a/b"), StreamName::new("note", &("a", "b"))]);
     /// ```
     pub fn readings(category: &str, key: &str) -> Vec<Self> {
-        let is_escaped =
-            key.split('%').skip(1).all(|it| it.starts_with("2F") || it.starts_with("25"));
+        let is_escaped = key
+            .split('%')
+            .skip(1)
+            .all(|escape| escape.starts_with("2F") || escape.starts_with("25"));
         let mut shown = String::new();
         push_escaped(&mut shown, category);
         for part in key.split('/') {
@@ -154,10 +156,10 @@ pub fn key_text(stored: &str) -> Cow<'_, str> {
     }
 }
 
-/// The most bytes of the name of a send or of a step.
+/// The most bytes of the name of a job or of a step.
 pub(crate) const NAME_BYTES_MAX: usize = 512;
 
-/// Joins and escapes the parts of a send's or a step's name, like those of a stream name. Checks the length.
+/// Joins and escapes the parts of a job's or a step's name, like those of a stream name. Checks the length.
 pub(crate) fn checked_name(name: &(impl StreamKey + ?Sized)) -> Result<String, String> {
     let mut joined = String::new();
     let mut separator = "";
@@ -185,9 +187,9 @@ pub(crate) fn push_escaped(out: &mut String, part: &str) {
     }
 }
 
-crate::format_by!(Display for StreamName, |it, f| f.write_str(&it.0));
+crate::format_by!(Display for StreamName, |name, f| f.write_str(&name.0));
 
-crate::format_by!(Debug for StreamName, |it, f| fmt::Debug::fmt(&it.0, f));
+crate::format_by!(Debug for StreamName, |name, f| fmt::Debug::fmt(&name.0, f));
 
 /// The key of a stream within its category: text, an integer, an id or a tuple of them.
 ///
@@ -352,9 +354,9 @@ impl Tag {
     }
 }
 
-crate::format_by!(Display for Tag, |it, f| f.write_str(&it.0));
+crate::format_by!(Display for Tag, |tag, f| f.write_str(&tag.0));
 
-crate::format_by!(Debug for Tag, |it, f| fmt::Debug::fmt(&it.0, f));
+crate::format_by!(Debug for Tag, |tag, f| fmt::Debug::fmt(&tag.0, f));
 
 #[cfg(test)]
 mod tests {

@@ -1,5 +1,5 @@
 //! The transaction of a handler. It owns what the handler has loaded and staged. Streams come in from a source;
-//! events, sends and their conditions go out, and the runtime makes one effect of them.
+//! events, jobs and their conditions go out, and the runtime makes one effect of them.
 
 mod calendar;
 mod due;
@@ -379,7 +379,7 @@ impl Tx {
     /// The tag also covers the reads of a task that shares the read models, clients or node handle of the handler's
     /// service through an `Arc`. Otherwise only a task with its own clone of them is guarded.
     ///
-    /// A transaction with events or sends fails if no event of the program declares the tag, as after a typing error.
+    /// A transaction with events or jobs fails if no event of the program declares the tag, as after a typing error.
     pub fn require(&mut self, tag: Tag) {
         let after = self.shared.views;
         let mut staged = self.shared.staged();
@@ -552,7 +552,7 @@ impl Tx {
 
 crate::debug_struct!(
     Tx,
-    |it| message_id: it.shared.message_id, now: it.shared.now, staged: *it.shared.staged()
+    |tx| message_id: tx.shared.message_id, now: tx.shared.now, staged: *tx.shared.staged()
 );
 
 impl TxState {
@@ -618,7 +618,7 @@ impl TxState {
         stream: &StreamName,
         mut folded: Folded<A>,
     ) -> Result<Folded<A>, Fault> {
-        let known = staged.streams.get(stream).filter(|it| it.version() > folded.version);
+        let known = staged.streams.get(stream).filter(|known| known.version() > folded.version);
         let Some(known) = known else { return Ok(folded) };
         let mut state = folded.state.map(Arc::unwrap_or_clone);
         for index in known.events_after(folded.version) {

@@ -177,7 +177,7 @@ impl DataDir {
         storage.checkpoint_interval.assign(&mut self.checkpoint_interval)?;
         storage.log_kept_bytes.assign(&mut self.log_kept_bytes)?;
         self.segment_bytes =
-            storage.segment_bytes.get()?.map_or(self.segment_bytes, |it| it as u64);
+            storage.segment_bytes.get()?.map_or(self.segment_bytes, |bytes| bytes as u64);
         storage.archive.assign(&mut self.archive)?;
         settings.node.engine_version_max.assign(&mut self.engine_version_max)?;
         Ok(self)
@@ -300,7 +300,9 @@ impl Backend for DataDir {
 
     async fn open(mut self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         #[cfg(feature = "servers")]
-        if let Some(opening) = self.servers().map(|it| it.open_boxed(host.clone(), node.clone())) {
+        if let Some(opening) =
+            self.servers().map(|servers| servers.open_boxed(host.clone(), node.clone()))
+        {
             return opening.await;
         }
         log_checks(&host, MachineNeeds::from(&self));

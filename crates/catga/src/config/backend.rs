@@ -25,11 +25,16 @@ pub(super) fn apply(config: &Config, node: &mut Overridable) {
     match choose(config, node) {
         Ok(used) => {
             let is_among = |all: &[&str], path: &str| {
-                all.iter().any(|it| path == *it || (it.ends_with('.') && path.starts_with(it)))
+                all.iter().any(|known| {
+                    path == *known || (known.ends_with('.') && path.starts_with(known))
+                })
             };
-            let given =
-                settings.all().into_iter().filter(|it| it.origin().is_some()).map(AnySetting::path);
-            let unused = given.filter(|it| is_among(OF_BACKENDS, it) && !is_among(&used, it));
+            let given = settings
+                .all()
+                .into_iter()
+                .filter(|setting| setting.origin().is_some())
+                .map(AnySetting::path);
+            let unused = given.filter(|path| is_among(OF_BACKENDS, path) && !is_among(&used, path));
             for setting in unused {
                 tracing::warn!(setting, "the setting has no effect with the backend of this node");
             }

@@ -17,8 +17,8 @@ pub struct JoinTokens(BTreeMap<Base64<32>, JoinTokenAggregate>);
 #[projection(name = "catga.join-tokens", version = 1, crate = "crate")]
 impl JoinTokens {
     fn created(&mut self, event: &JoinTokenCreated, meta: &EventMeta) {
-        let is_kept = |it: &JoinTokenAggregate| {
-            it.status().expires_at.as_millis().saturating_add(RETENTION_MS) > meta.at.as_millis()
+        let is_kept = |token: &JoinTokenAggregate| {
+            token.status().expires_at.as_millis().saturating_add(RETENTION_MS) > meta.at.as_millis()
         };
         self.0.retain(|_, token| is_kept(token));
         self.0.insert(event.token, JoinTokenAggregate::created(event));

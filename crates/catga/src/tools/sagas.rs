@@ -1,4 +1,4 @@
-//! Checks that a program can continue the sagas and sends of a backup or a data directory.
+//! Checks that a program can continue the sagas and jobs of a backup or a data directory.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use catga_vocabulary::Layer;
 use super::copy::PrivateCopy;
 use crate::OnDisk;
 
-/// [Rehearses](Builder::rehearse) all open sagas and sends in `dir` with the services of `builder`.
+/// [Rehearses](Builder::rehearse) all open sagas and jobs in `dir` with the services of `builder`.
 ///
 /// `dir` is a directory of backups, of which `which` chooses one, or the data directory of a stopped node.
 /// It is only read: the rehearsal opens a copy in the new directory `copy`, which the caller deletes.

@@ -95,8 +95,7 @@ pub(crate) fn statements(block: &ItemImpl) -> Vec<TokenStream> {
 /// Returns none if the tokens have a `cfg`.
 fn collect(tokens: TokenStream, found: &mut Vec<LitStr>) -> Option<()> {
     let tokens: Vec<_> = tokens.into_iter().collect();
-    let is =
-        |token: &TokenTree, sign| matches!(token, TokenTree::Punct(it) if it.as_char() == sign);
+    let is = |token: &TokenTree, sign| matches!(token, TokenTree::Punct(punct) if punct.as_char() == sign);
     for (at, token) in tokens.iter().enumerate() {
         match (&tokens[..at], token) {
             (_, TokenTree::Ident(word)) if word == "cfg" => return None,
@@ -105,7 +104,8 @@ fn collect(tokens: TokenStream, found: &mut Vec<LitStr>) -> Option<()> {
             {
                 let arguments: Vec<_> = group.stream().into_iter().collect();
                 let statements = arguments.split(|token| is(token, ';'));
-                let texts = statements.filter_map(|it| it.split(|token| is(token, ',')).next());
+                let texts = statements
+                    .filter_map(|statement| statement.split(|token| is(token, ',')).next());
                 found.extend(
                     texts.filter_map(|sql| syn::parse2(sql.iter().cloned().collect()).ok()),
                 );

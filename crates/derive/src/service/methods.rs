@@ -15,7 +15,9 @@ pub(super) fn methods(
     let mut subscribers: Vec<Subscriber> = Vec::new();
     let is_subscriber = |attr: &syn::Attribute| attr.path().is_ident("subscriber");
     let attribute_of = |item: &ImplItem| match item {
-        ImplItem::Fn(method) => method.attrs.iter().find(|it| is_subscriber(it)).cloned(),
+        ImplItem::Fn(method) => {
+            method.attrs.iter().find(|attribute| is_subscriber(attribute)).cloned()
+        }
         _ => None,
     };
     let attributes: Vec<_> = item.items.iter().filter_map(attribute_of).collect();
@@ -58,7 +60,7 @@ fn is_new_event(subscribers: &[Subscriber], new: &Subscriber, errors: &mut Error
         (Some(other), Some(new)) => other.value() == new.value(),
         _ => false,
     };
-    let same = subscribers.iter().filter(same).find(|it| same_tokens(&it.event, &new.event));
+    let same = subscribers.iter().filter(same).find(|other| same_tokens(&other.event, &new.event));
     if let Some(other) = same {
         errors.on(
             &new.name,

@@ -15,12 +15,15 @@ type Options = Punctuated<Meta, Token![,]>;
 pub(super) fn complete(attribute: &mut Attribute, all: &[Attribute], errors: &mut Errors) {
     let mut options = options_of(attribute);
     let (Some(name), Meta::List(list)) = (name_in(&options), &mut attribute.meta) else { return };
-    let methods = all.iter().map(options_of).filter(|it| name_in(it).as_ref() == Some(&name));
-    let shared: Vec<_> =
-        methods.flatten().filter(|it| !OWN.iter().any(|own| it.path().is_ident(own))).collect();
+    let methods =
+        all.iter().map(options_of).filter(|options| name_in(options).as_ref() == Some(&name));
+    let shared: Vec<_> = methods
+        .flatten()
+        .filter(|option| !OWN.iter().any(|own| option.path().is_ident(own)))
+        .collect();
     let is_same_option = |one: &Meta, other: &Meta| text(one.path()) == text(other.path());
     for own in &options {
-        let first = shared.iter().find(|it| is_same_option(it, own)).map(text);
+        let first = shared.iter().find(|option| is_same_option(option, own)).map(text);
         if let Some(first) = first.filter(|first| *first != text(own)) {
             let why = "the methods with one name are one subscriber, and share their options";
             errors.on(own, format!("this subscriber has `{first}` already: {why}"));
@@ -40,7 +43,7 @@ fn options_of(attribute: &Attribute) -> Options {
 }
 
 fn name_in(options: &Options) -> Option<String> {
-    options.iter().find(|it| it.path().is_ident("name")).map(text)
+    options.iter().find(|option| option.path().is_ident("name")).map(text)
 }
 
 fn text(tokens: impl ToTokens) -> String {

@@ -209,7 +209,8 @@ pub(crate) fn seconds(name: &Ident, input: ParseStream) -> syn::Result<u64> {
     let time: LitStr = value(name, input, &like)?;
     let text = time.value();
     let of_unit = |(unit, seconds): (char, u64)| {
-        let digits = text.strip_suffix(unit).filter(|it| it.bytes().all(|b| b.is_ascii_digit()))?;
+        let digits =
+            text.strip_suffix(unit).filter(|digits| digits.bytes().all(|b| b.is_ascii_digit()))?;
         digits.parse::<u64>().ok()?.checked_mul(seconds)
     };
     let seconds = [('s', 1), ('m', 60), ('h', 3_600), ('d', DAY)].into_iter().find_map(of_unit);

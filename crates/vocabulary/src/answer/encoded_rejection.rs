@@ -57,10 +57,10 @@ impl EncodedRejection {
             Texts::Other(_) => None,
         }?;
         let renamed = names.iter().filter_map(|name| self.renamed::<F, E>(&former, name));
-        let mut fitting = renamed.filter(|it| it.code() == code);
+        let mut fitting = renamed.filter(|rejection| rejection.code() == code);
         let first = fitting.next()?;
         // The names include aliases.
-        fitting.all(|it| mem::discriminant(&it) == mem::discriminant(&first)).then_some(first)
+        fitting.all(|other| mem::discriminant(&other) == mem::discriminant(&first)).then_some(first)
     }
 
     /// Decodes the payload with `name` in place of `former`, which serde has written before the fields. Those stay

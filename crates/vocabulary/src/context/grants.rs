@@ -45,4 +45,4 @@ impl<S: Into<String>> FromIterator<S> for Grants {
     }
 }
 
-crate::format_by!(Debug for Grants, |it, f| f.debug_set().entries(it.iter()).finish());
+crate::format_by!(Debug for Grants, |grants, f| f.debug_set().entries(grants.iter()).finish());

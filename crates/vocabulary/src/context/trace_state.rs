@@ -6,7 +6,7 @@ use crate::TraceContext;
 
 const ENTRIES_MAX: usize = 32;
 
-/// What the standard asks each system to pass on. Sends and sagas store it.
+/// What the standard asks each system to pass on. Jobs and sagas store it.
 const BYTES_MAX: usize = 512;
 
 /// Longer entries are the first to be left out.
@@ -18,7 +18,7 @@ impl TraceContext {
     pub fn parse_state(tracestate: &str) -> Option<Arc<str>> {
         let entries = tracestate.split(',').map(|entry| entry.trim_matches([' ', '\t']));
         let mut entries: Vec<_> =
-            entries.filter(|it| !it.is_empty()).take(ENTRIES_MAX + 1).collect();
+            entries.filter(|entry| !entry.is_empty()).take(ENTRIES_MAX + 1).collect();
         if entries.len() > ENTRIES_MAX || !entries.iter().all(|entry| is_valid(entry)) {
             return None;
         }

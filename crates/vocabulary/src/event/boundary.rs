@@ -27,7 +27,7 @@ impl Boundary {
 
     /// The boundary that `tag` stands for; none for a tag of the program.
     pub fn of_tag(tag: &Tag) -> Option<Self> {
-        [Self::End, Self::BeginAgain].into_iter().find(|it| it.text() == tag.as_str())
+        [Self::End, Self::BeginAgain].into_iter().find(|boundary| boundary.text() == tag.as_str())
     }
 }
 

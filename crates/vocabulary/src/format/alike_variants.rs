@@ -112,14 +112,16 @@ impl Search {
     fn parts(&mut self, value: &Sample, reading: &Reading, floor: usize) -> Vec<(Sample, usize)> {
         let depth = value.depth();
         let names = value.names();
-        let name = names.iter().copied().rfind(|it| *it != ANY_KEY).unwrap_or(ANY_KEY);
-        let collections = names.iter().rev().take_while(|it| **it == ANY_KEY).count();
+        let name = names.iter().copied().rfind(|name| *name != ANY_KEY).unwrap_or(ANY_KEY);
+        let collections = names.iter().rev().take_while(|name| **name == ANY_KEY).count();
         let mut parts = Vec::new();
         match reading.error() {
             Some(Complaint::Offers(type_name, kind, fields))
                 if self.seen.insert((vec![*type_name], name)) =>
             {
-                parts.extend(fields.iter().map(|it| (Sample::with_hole(*kind, it), depth + 1)));
+                parts.extend(
+                    fields.iter().map(|field| (Sample::with_hole(*kind, field), depth + 1)),
+                );
                 // An enum with `tag` and `content` reads the second field only after the first.
                 parts.extend((fields.len() == 2).then_some((Sample::EMPTY_MAP, depth)));
             }
@@ -161,11 +163,11 @@ impl Search {
                 continue;
             }
             let variants = self.variants(&value).iter();
-            let units = variants.clone().map(|it| Sample::Text(it));
-            let others = variants.map(|it| Sample::with_hole(Kind::Map, it));
+            let units = variants.clone().map(|variant| Sample::Text(variant));
+            let others = variants.map(|variant| Sample::with_hole(Kind::Map, variant));
             let parts = units.chain(SCALARS).chain([Sample::EMPTY_MAP, Sample::EMPTY_LIST]);
             let mut filled = parts.chain(others).map(|part| value.with_last(part));
-            value = filled.find(|it| (self.read)(it).fits())?;
+            value = filled.find(|sample| (self.read)(sample).fits())?;
         }
         None
     }
@@ -174,7 +176,8 @@ impl Search {
     fn extended(&self, value: &Sample, reading: &Reading, floor: usize) -> Option<Sample> {
         // A hole is not reached while a value before it is incomplete, so the outermost match is the right one.
         let mut extensions = value.extensions(reading.error()?).into_iter();
-        let (depth, extended) = extensions.find(|it| (self.read)(&it.1).has_reached_hole())?;
+        let (depth, extended) =
+            extensions.find(|(_, sample)| (self.read)(sample).has_reached_hole())?;
         (depth >= floor).then_some(extended)
     }
 }

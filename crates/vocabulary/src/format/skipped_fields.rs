@@ -120,7 +120,7 @@ impl Found {
     }
 
     fn note_gap_if(&self, has_gap: bool) {
-        self.has_gap.update(|it| it || has_gap);
+        self.has_gap.update(|had_gap| had_gap || has_gap);
     }
 
     /// Notes that a type decodes itself from a `T`. With `from` or `transparent`, it may have more than that.
@@ -257,7 +257,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.1.has_unwatched.update(|it| it || type_name::<V>().contains("ContentVisitor"));
+        self.1
+            .has_unwatched
+            .update(|had_unwatched| had_unwatched || type_name::<V>().contains("ContentVisitor"));
         self.1.note_decoding::<V::Value>();
         self.0.deserialize_any(visitor)
     }

@@ -351,7 +351,7 @@ impl<P: Projection> ViewCell<P> {
 
 crate::debug_struct!(
     [P: Projection] ViewCell<P>,
-    |it| projection: P::NAME, offset: it.offset(), quarantined: it.quarantined.get()
+    |cell| projection: P::NAME, offset: cell.offset(), quarantined: cell.quarantined.get()
 );
 
 /// Why a projection can no longer be read.

@@ -245,4 +245,4 @@ fn poll_function(
     (None, link.lock())
 }
 
-crate::debug_struct!(Driver, |it| saga: it.link.info.stream);
+crate::debug_struct!(Driver, |driver| saga: driver.link.info.stream);

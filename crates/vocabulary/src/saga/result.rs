@@ -1,4 +1,4 @@
-//! The result of a step, and why an attempt at a step or a send has none.
+//! The result of a step, and why an attempt at a step or a job has none.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ impl StepResult {
         encoded.map_err(|error| why(error).message().to_owned())
     }
 
-    /// Runs one attempt at a send or a step, and encodes its answer.
+    /// Runs one attempt at a job or a step, and encodes its answer.
     ///
     /// # Errors
     /// As for [`of_attempt`](Self::of_attempt), or when the attempt is postponed.

@@ -259,4 +259,4 @@ impl Drop for UntypedStep<'_> {
     }
 }
 
-crate::debug_struct!([T] Step<'_, T>, |it| request: it.untyped.request);
+crate::debug_struct!([T] Step<'_, T>, |step| request: step.untyped.request);

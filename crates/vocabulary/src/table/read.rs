@@ -177,7 +177,7 @@ impl serde::de::Error for ReadRowError {
     }
 }
 
-crate::format_by!(Display for ReadRowError, |it, f| f.write_str(&it.0));
+crate::format_by!(Display for ReadRowError, |error, f| f.write_str(&error.0));
 
 impl std::error::Error for ReadRowError {}
 

@@ -109,7 +109,7 @@ impl Calendar {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missed {
-    /// Only the latest one; the default of a builder's schedule. The exception is a pause of the command's sends, as
+    /// Only the latest one; the default of a builder's schedule. The exception is a pause of the command's jobs, as
     /// opposed to a pause of the schedule: occurrences missed during such a pause run as with [`All`](Self::All).
     #[default]
     One,

@@ -7,7 +7,7 @@ const YEAR: Duration = Duration::from_secs(36_525 * 24 * 36);
 /// Longer waits are mistakes, such as microseconds that are taken for milliseconds.
 const YEARS_MAX: u32 = 100;
 
-/// When a send or a timer is due.
+/// When a job or a timer is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
     /// After this much time. Setting a wall clock while a node runs does not affect it.

@@ -135,5 +135,5 @@ impl<A> Deref for Loaded<A> {
 
 crate::debug_struct!(
     [A: fmt::Debug] Loaded<A>,
-    |it| stream: it.stream, version: it.version, state: it.state
+    |loaded| stream: loaded.stream, version: loaded.version, state: loaded.state
 );

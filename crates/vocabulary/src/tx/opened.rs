@@ -71,4 +71,4 @@ impl<A: Aggregate> Opened<A> {
     }
 }
 
-crate::debug_struct!([A: fmt::Debug] Opened<A>, |it| stream: it.stream, loaded: it.loaded);
+crate::debug_struct!([A: fmt::Debug] Opened<A>, |opened| stream: opened.stream, loaded: opened.loaded);

@@ -6,14 +6,14 @@ use super::{Calendar, Missed, SendPolicy, Tx};
 use crate::stream::{NAME_BYTES_MAX, checked_name};
 use crate::{Command, Due, EncodedCommand, Fault, Retry, StreamKey, Timestamp, check_tenant_name};
 
-/// A change that a transaction makes to the pending sends.
+/// A change that a transaction makes to the pending jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(
     clippy::large_enum_variant,
-    reason = "nearly all are sends, and a box would cost each an allocation"
+    reason = "nearly all add a job, and a box would cost each an allocation"
 )]
 pub enum StagedSend {
-    /// Adds a send, or replaces the one of the same name.
+    /// Adds a job, or replaces the one of the same name.
     Send {
         /// The command to run.
         command: EncodedCommand,
@@ -34,7 +34,7 @@ pub enum StagedSend {
         /// The tenant for which it runs, if that is not the tenant of the transaction.
         tenant: Option<String>,
     },
-    /// Removes the send of this name, if there is one.
+    /// Removes the job of this name, if there is one.
     Unsend(String),
 }
 
@@ -66,7 +66,7 @@ impl Tx {
     /// Sends `command` once this transaction is recorded. A handler that rejects or fails sends nothing.
     ///
     /// A command whose handler takes a `Tx` takes effect exactly once, a saga begins once, and any other handler runs
-    /// at least once. No caller gets the answer, so a send that is rejected or fails for good is a dead letter, unless
+    /// at least once. No caller gets the answer, so a job that is rejected or fails for good is a dead letter, unless
     /// it has an [`or_else`](SendOptions::or_else). The transaction fails if the command is invalid.
     ///
     /// ```
@@ -99,7 +99,7 @@ impl Tx {
 
     /// Sends `command` at each time of `calendar`, until [`unsend`](Self::unsend) ends the schedule `name`.
     ///
-    /// Each occurrence runs like a [send](Self::send), after the one before it has ended. Its handler finds its time in
+    /// Each occurrence runs like a [job](Self::send), after the one before it has ended. Its handler finds its time in
     /// [`Context::occurrence`](crate::Context::occurrence). An occurrence that fails for good becomes a dead letter of
     /// its own, and the schedule goes on. The transaction fails if the calendar is invalid.
     ///
@@ -126,7 +126,7 @@ impl Tx {
             .change(|schedule| *schedule = Some(Box::new(staged)))
     }
 
-    /// Removes the send that is [named](SendOptions::named) `name` in the transaction's tenant, if it has not run.
+    /// Removes the job that is [named](SendOptions::named) `name` in the transaction's tenant, if it has not run.
     /// It also ends the [schedule](Self::schedule) of that name, with any occurrences that are due.
     ///
     /// ```
@@ -139,23 +139,23 @@ impl Tx {
         self.stage_send(checked_name(name).map(StagedSend::Unsend).map_err(invalid));
     }
 
-    /// True if the transaction adds or removes a send; called by the runtime.
+    /// True if the transaction adds or removes a job; called by the runtime.
     #[doc(hidden)]
     pub fn has_sends(&self) -> bool {
         !self.shared.staged().sends.is_empty()
     }
 
-    /// True if the transaction may replace or remove a send; called by the runtime.
+    /// True if the transaction may replace or remove a job; called by the runtime.
     #[doc(hidden)]
     pub fn has_named_sends(&self) -> bool {
         self.shared
             .staged()
             .sends
             .iter()
-            .any(|it| !matches!(it, StagedSend::Send { name: None, .. }))
+            .any(|send| !matches!(send, StagedSend::Send { name: None, .. }))
     }
 
-    /// The changes of the transaction to the sends; called by the runtime.
+    /// The changes of the transaction to the jobs; called by the runtime.
     #[doc(hidden)]
     pub fn staged_sends(&self) -> Vec<StagedSend> {
         self.shared.staged().sends.to_vec()
@@ -191,10 +191,10 @@ impl SendOptions<'_> {
         self.change(|_, _, _| check_tenant_name(tenant))
     }
 
-    /// Names the send for [`Tx::unsend`]. It replaces a waiting send of the same name and tenant. If that send has
+    /// Names the job for [`Tx::unsend`]. It replaces a waiting job of the same name and tenant. If that job has
     /// another command, the transaction fails unless it calls `unsend` first.
     ///
-    /// A saga that it begins gets the events since the replaced send, unless the transaction calls `unsend` first.
+    /// A saga that it begins gets the events since the replaced job, unless the transaction calls `unsend` first.
     pub fn named(self, name: &(impl StreamKey + ?Sized)) -> Self {
         let checked = checked_name(name);
         self.change(|_, name, _| checked.map(|checked| *name = Some(checked)))
@@ -203,11 +203,11 @@ impl SendOptions<'_> {
     /// Chooses the key of the saga that the command begins, by which `node.saga` finds it.
     ///
     /// The key belongs to the program within the tenant, not to the caller. If it has begun a saga with the same
-    /// payload, the send begins none. With another payload, the send becomes a dead letter. The transaction fails if
+    /// payload, the job begins none. With another payload, the job becomes a dead letter. The transaction fails if
     /// the key is blank, or if the command is no saga of this application.
     ///
     /// The saga has the same ids as if the program had called it with that key, and `node.saga` needs no principal. A
-    /// send that finds its key in use is logged, and counted in `catga_sagas_joined_total`.
+    /// job that finds its key in use is logged, and counted in `catga_sagas_joined_total`.
     pub fn key(self, key: impl AsRef<str>) -> Self {
         if let Some(StagedSend::Send { key: own, .. }) = self.tx.shared.staged().sends.last_mut() {
             *own = Some(key.as_ref().to_owned());
@@ -215,12 +215,12 @@ impl SendOptions<'_> {
         self
     }
 
-    /// Lets at most `limit` sends of this command with this `key` run at once, in the whole cluster.
+    /// Lets at most `limit` jobs of this command with this `key` run at once, in the whole cluster.
     ///
-    /// The keys take turns, so the backlog of one does not hold up another. A send that begins a saga counts until
+    /// The keys take turns, so the backlog of one does not hold up another. A job that begins a saga counts until
     /// that saga has ended. The transaction fails if the key is empty or the limit is zero.
     ///
-    /// To run one send of a command at a time, use a constant key: `.concurrency("all", 1)`.
+    /// To run one job of a command at a time, use a constant key: `.concurrency("all", 1)`.
     pub fn concurrency(self, key: &(impl StreamKey + ?Sized), limit: usize) -> Self {
         let checked = match (checked_name(key), u32::try_from(limit).unwrap_or(u32::MAX)) {
             (Err(_), _) => {
@@ -232,19 +232,19 @@ impl SendOptions<'_> {
         self.change(|_, _, concurrency| checked.map(|checked| *concurrency = Some(checked)))
     }
 
-    /// Limits the attempts, and sets the delays between them. By default a send is retried for a day. After its last
+    /// Limits the attempts, and sets the delays between them. By default a job is retried for a day. After its last
     /// attempt it is a dead letter, unless it has an [`or_else`](Self::or_else). A rejection is never retried.
     pub fn retry(self, retry: Retry) -> Self {
         self.change_policy(|policy| policy.retry = Some(retry))
     }
 
-    /// Sends `command` if this send is rejected, has failed for the last time, or expires. It is then no dead letter.
+    /// Sends `command` if this job is rejected, has failed for the last time, or expires. It is then no dead letter.
     ///
-    /// The follow-up is an ordinary send, with the tenant and the principal of this one. The effect that ends this send
-    /// enqueues it, so that happens exactly once. There is none if this send is replaced, removed or discarded.
+    /// The follow-up is an ordinary job, with the tenant and the principal of this one. The effect that ends this job
+    /// enqueues it, so that happens exactly once. There is none if this job is replaced, removed or discarded.
     ///
-    /// The transaction fails if this send begins a saga, which handles its failures itself. If nobody knows whether
-    /// another application has run the send, it is a dead letter, and nothing follows.
+    /// The transaction fails if this job begins a saga, which handles its failures itself. If it is unknown whether
+    /// another application has run the job, it is a dead letter, and nothing follows.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -266,7 +266,7 @@ impl SendOptions<'_> {
         self.follow_with(EncodedCommand::of(&command))
     }
 
-    /// Ends the send without a dead letter if its handler rejects it, such as a reminder for an invoice that was paid
+    /// Ends the job without a dead letter if its handler rejects it, such as a reminder for an invoice that was paid
     /// meanwhile. An [`or_else`](Self::or_else) then follows only the last failure and the expiry.
     pub fn ignore_rejection(self) -> Self {
         self.change_policy(|policy| policy.ignores_rejection = true)
@@ -278,32 +278,32 @@ impl SendOptions<'_> {
         self.change_policy(|policy| policy.attempt_timeout = Some(timeout))
     }
 
-    /// Lets the send overtake the other due sends of its command. It still waits for a running send to end if all
+    /// Lets the job overtake the other due jobs of its command. It still waits for a running job to end if all
     /// workers are busy, and it keeps to its [`concurrency`](Self::concurrency).
     ///
-    /// If many sends are urgent, they take turns with the others. Each command has workers of its own, so no send needs
+    /// If many jobs are urgent, they take turns with the others. Each command has workers of its own, so no job needs
     /// this to overtake another command.
     pub fn urgent(self) -> Self {
         self.change_policy(|policy| policy.is_urgent = true)
     }
 
-    /// Drops the send if it has not succeeded within `time` of becoming due. An attempt that is running may finish. An
-    /// expired send is no dead letter.
+    /// Drops the job if it has not succeeded within `time` of becoming due. An attempt that is running may finish. An
+    /// expired job is no dead letter.
     ///
-    /// The time is measured by the wall clock. The send is dropped as soon as a worker is free, even behind a backlog.
-    /// A paused send is dropped when its pause ends. An operator's retry of a dead letter ignores the expiry.
+    /// The time is measured by the wall clock. The job is dropped as soon as a worker is free, even behind a backlog.
+    /// A paused job is dropped when its pause ends. An operator's retry of a dead letter ignores the expiry.
     ///
-    /// A send to another application or shard is dropped on time before its first attempt, even while that callee is
+    /// A job to another application or shard is dropped on time before its first attempt, even while that callee is
     /// down. After the first attempt, it expires only once the callee has confirmed that the command has not run.
     pub fn expires_after(self, time: Duration) -> Self {
         self.change_policy(|policy| policy.expires_after = Some(time))
     }
 
-    /// Keeps the result for `time` after the send has ended, at most 30 days, so that `node.sends().state` returns it.
-    /// The transaction fails unless the send is [named](Self::named). A rejection is such a result, and no dead letter.
+    /// Keeps the result for `time` after the job has ended, at most 30 days, so that `node.sends().state` returns it.
+    /// The transaction fails unless the job is [named](Self::named). A rejection is such a result, and no dead letter.
     ///
-    /// The time is measured by the wall clock. For a dead letter, it counts from the discard. A later send of the same
-    /// name has its own status, if it keeps one. Otherwise the earlier status shows again after that send has ended.
+    /// The time is measured by the wall clock. For a dead letter, it counts from the discard. A later job of the same
+    /// name has its own status, if it keeps one. Otherwise the earlier status shows again after that job has ended.
     ///
     /// The status has the whole answer, up to `limits.answer_bytes`. So put personal data into a `Personal`.
     pub fn keep_status(self, time: Duration) -> Self {
@@ -352,7 +352,7 @@ impl SendOptions<'_> {
         ) -> Result<(), String>,
     ) -> Self {
         let mut staged = self.tx.shared.staged();
-        // The last staged send belongs to another call only if the transaction has already failed.
+        // The last staged job belongs to another call only if the transaction has already failed.
         if let Some(StagedSend::Send { due, name, concurrency, .. }) = staged.sends.last_mut()
             && let Err(why) = change(due, name, concurrency)
         {
@@ -363,7 +363,7 @@ impl SendOptions<'_> {
     }
 }
 
-/// What makes a staged send recur.
+/// What makes a staged job recur.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagedSchedule {
@@ -413,7 +413,7 @@ impl ScheduleOptions<'_> {
         Self(self.0.or_else(command))
     }
 
-    /// Lets a rejected occurrence end without a dead letter, as [for a send](SendOptions::ignore_rejection).
+    /// Lets a rejected occurrence end without a dead letter, as [for a job](SendOptions::ignore_rejection).
     pub fn ignore_rejection(self) -> Self {
         Self(self.0.ignore_rejection())
     }
@@ -424,7 +424,7 @@ impl ScheduleOptions<'_> {
     }
 
     /// Drops an occurrence that has not succeeded within `time` of its own time, as
-    /// [for a send](SendOptions::expires_after).
+    /// [for a job](SendOptions::expires_after).
     pub fn expires_after(self, time: Duration) -> Self {
         Self(self.0.expires_after(time))
     }
@@ -446,7 +446,7 @@ impl ScheduleOptions<'_> {
     }
 
     fn change(self, change: impl FnOnce(&mut Option<Box<StagedSchedule>>)) -> Self {
-        // The last staged send belongs to another call only if the transaction has already failed.
+        // The last staged job belongs to another call only if the transaction has already failed.
         if let Some(StagedSend::Send { schedule, .. }) = self.0.tx.shared.staged().sends.last_mut()
         {
             change(schedule);

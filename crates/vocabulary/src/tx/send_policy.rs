@@ -1,26 +1,26 @@
-//! The options of a send that say how it is attempted, and what is kept of it.
+//! The options of a job that say how it is attempted, and what is kept of it.
 
 use std::time::Duration;
 
 use crate::{Due, Retry, Timestamp};
 
-/// The longest time for which the status of a send is kept. Idempotency keys have the same limit.
+/// The longest time for which the status of a job is kept. Idempotency keys have the same limit.
 const KEEP_MAX: Duration = Duration::from_hours(30 * 24);
 
-/// How a send is attempted, and what is kept of it. The methods of [`SendOptions`](super::SendOptions) set the fields.
+/// How a job is attempted, and what is kept of it. The methods of [`SendOptions`](super::SendOptions) set the fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SendPolicy {
-    /// `None` if the send is retried for `limits.retry_period`.
+    /// `None` if the job is retried for `limits.retry_period`.
     pub retry: Option<Retry>,
     /// `None` if the limits of the node apply.
     pub attempt_timeout: Option<Duration>,
-    /// True if the send overtakes the backlog of its command.
+    /// True if the job overtakes the backlog of its command.
     pub is_urgent: bool,
-    /// How long after its due time the send is dropped.
+    /// How long after its due time the job is dropped.
     pub expires_after: Option<Duration>,
-    /// How long after its end the result of the send is kept.
+    /// How long after its end the result of the job is kept.
     pub keep_status: Option<Duration>,
-    /// True if a rejection ends the send without a dead letter or a follow-up.
+    /// True if a rejection ends the job without a dead letter or a follow-up.
     pub ignores_rejection: bool,
 }
 

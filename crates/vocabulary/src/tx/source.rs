@@ -169,7 +169,7 @@ impl AggregateState {
     }
 }
 
-crate::debug_struct!(AggregateState, |it| version: it.version, undecided: it.undecided);
+crate::debug_struct!(AggregateState, |state| version: state.version, undecided: state.undecided);
 
 /// Reads the state of an aggregate outside of a transaction; none if its stream does not exist or has ended.
 ///

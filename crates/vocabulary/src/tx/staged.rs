@@ -21,7 +21,7 @@ pub struct Staged {
     pub people: Vec<StagedPerson>,
     /// The indexes that it uses, and that the journal has no record of.
     pub indexes: Vec<IndexName>,
-    /// The sends that it adds and removes, in order.
+    /// The jobs that it adds and removes, in order.
     pub sends: Vec<StagedSend>,
     /// The streams that it ends or begins again.
     pub boundaries: Vec<StagedBoundary>,
@@ -115,8 +115,9 @@ impl Staged {
     /// The streams that get events without a condition on their version, each once. They must not have ended.
     pub fn appended_streams(&self) -> Vec<StreamName> {
         let streams = self.events.iter().map(|event| &event.stream);
-        let is_unconditional =
-            |stream: &&StreamName| self.streams.get(stream).is_none_or(|it| it.base.is_none());
+        let is_unconditional = |stream: &&StreamName| {
+            self.streams.get(stream).is_none_or(|known| known.base.is_none())
+        };
         let mut streams: Vec<_> = streams.filter(is_unconditional).cloned().collect();
         if streams.len() > 1 {
             streams.sort();
@@ -128,7 +129,7 @@ impl Staged {
     /// True if one of the [`events`](Self::events) belongs to `stream`; called by the runtime.
     #[doc(hidden)]
     pub fn changes(&self, stream: &StreamName) -> bool {
-        !self.events.is_empty() && self.streams.get(stream).is_some_and(|it| it.count > 0)
+        !self.events.is_empty() && self.streams.get(stream).is_some_and(|known| known.count > 0)
     }
 
     pub(super) fn push(&mut self, event: NewEvent, expected: ExpectedStream) -> Result<(), Fault> {

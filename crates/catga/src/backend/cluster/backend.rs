@@ -229,13 +229,15 @@ const DATA: &str = "data";
 /// # Errors
 /// When `dir` has no node data, and a sibling directory does or cannot be read.
 fn check_place(files: &dyn Files, dir: &Path) -> Result<(), Fault> {
-    let identity = |dir: &Path| if_found(&dir.join("identity"), |it| files.open(it, Open::Read));
+    let identity =
+        |dir: &Path| if_found(&dir.join("identity"), |path| files.open(path, Open::Read));
     if identity(dir)?.is_some() {
         return Ok(());
     }
-    let others = if_found(Path::new(DATA), |it| files.list(it))?.unwrap_or_default();
+    let others = if_found(Path::new(DATA), |path| files.list(path))?.unwrap_or_default();
     let mut others = others.iter().map(|name| Path::new(DATA).join(name));
-    let other = others.find_map(|it| identity(&it).map(|file| file.map(|_| it)).transpose());
+    let other =
+        others.find_map(|sibling| identity(&sibling).map(|file| file.map(|_| sibling)).transpose());
     match other.transpose()? {
         Some(other) => Err(Fault::invalid(format!(
             "this node's position in the member list selects the data directory {}, which has no node data, but \

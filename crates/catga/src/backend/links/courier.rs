@@ -281,7 +281,8 @@ async fn refuses_connections(host: &dyn Host, endpoint: &Endpoint) -> bool {
             connected = connecting => connected.err(),
             () = expired => None,
         };
-        let _ = sender.send(error.is_some_and(|it| it.kind() == ErrorKind::ConnectionRefused));
+        let _ =
+            sender.send(error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused));
     };
     drop(host.spawn("probe", Box::pin(probe)));
     refused.await.unwrap_or_default()

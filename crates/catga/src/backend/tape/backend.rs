@@ -223,7 +223,7 @@ impl Servers {
                 };
                 let journal = store(&nats.journal)?;
                 // No node can have used a store whose address is invalid.
-                let unused = nats.unused.iter().filter_map(|it| store(it).ok()).collect();
+                let unused = nats.unused.iter().filter_map(|other| store(other).ok()).collect();
                 Ok(Stores { journal, unused, nats: Some(connection) })
             }
             #[cfg(feature = "postgres")]

@@ -129,11 +129,12 @@ impl Nats {
     ) -> Result<Vec<JournalStore>, VariableError> {
         let stores: [Result<Option<JournalStore>, VariableError>; _] = [
             #[cfg(feature = "redis")]
-            settings.redis.connection.get().map(|it| it.map(|it| Redis::new(it).into())),
+            settings.redis.connection.get().map(|url| url.map(|url| Redis::new(url).into())),
             #[cfg(feature = "postgres")]
-            Postgres::from_settings(&settings.postgres, variables).map(|it| it.map(Into::into)),
+            Postgres::from_settings(&settings.postgres, variables)
+                .map(|postgres| postgres.map(Into::into)),
             #[cfg(feature = "mongodb")]
-            settings.mongo.connection.get().map(|it| it.map(|it| Mongo::new(it).into())),
+            settings.mongo.connection.get().map(|url| url.map(|url| Mongo::new(url).into())),
         ];
         stores.into_iter().filter_map(Result::transpose).collect()
     }

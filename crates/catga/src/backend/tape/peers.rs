@@ -37,7 +37,14 @@ impl TapePeers {
     pub(super) fn new(host: Arc<dyn Host>, opened: TapeNode, transport: Transport) -> Self {
         let TapeNode { journal, peers, .. } = opened;
         let Transport { courier, port } = transport;
-        Self { host, journal, peers, courier, port: port.map(|it| it.1), former: Arc::default() }
+        Self {
+            host,
+            journal,
+            peers,
+            courier,
+            port: port.map(|(_, port)| port),
+            former: Arc::default(),
+        }
     }
 
     fn member(&self, name: &NodeName) -> Result<MemberStatus, MembershipError> {

@@ -62,13 +62,16 @@ impl TableFold {
         for table in self.texts(TABLES, Vec::new())? {
             let name = || vec![SqlValue::Text(table.clone())];
             let columns = self.texts("select name from pragma_table_info($1)", name())?;
-            let values: String =
-                columns.iter().map(|it| format!(" || ',' || quote({})", quoted(it))).collect();
-            let mut key: Vec<_> = self.texts(KEY, name())?.iter().map(|it| quoted(it)).collect();
+            let values: String = columns
+                .iter()
+                .map(|column| format!(" || ',' || quote({})", quoted(column)))
+                .collect();
+            let mut key: Vec<_> =
+                self.texts(KEY, name())?.iter().map(|name| quoted(name)).collect();
             if key.is_empty() {
                 key.push("_rowid_".to_owned());
             }
-            let literals: Vec<_> = key.iter().map(|it| literal_of(it)).collect();
+            let literals: Vec<_> = key.iter().map(|column| literal_of(column)).collect();
             let key = key.join(", ");
             let literals = literals.join(" || ',' || ");
             let mut after = String::new();

@@ -100,7 +100,7 @@ pub fn check_without_ended(
         let rebuild = match folds.map(FallibleFold::digest) {
             [Err(why), _] => Rebuild::Unknown(why),
             [_, Err(why)] => Rebuild::Fails(why),
-            [Ok(all), Ok(left)] if all == left => match incomplete.iter().find(|it| view.may_read(it)) {
+            [Ok(all), Ok(left)] if all == left => match incomplete.iter().find(|name| view.may_read(name)) {
                 Some(category) => Rebuild::Unknown(format!(
                     "forgotten events of `{category}` are missing in both folds; check a backup from before they \
                      were forgotten"

@@ -176,7 +176,7 @@ impl SubscriberSettings {
 
 fn concurrency(number: &LitInt) -> syn::Result<usize> {
     let message = "a subscriber handles 1 to 1024 streams at once: `concurrency = 32`";
-    let streams = number.base10_parse().ok().filter(|it| (1..=1024).contains(it));
+    let streams = number.base10_parse().ok().filter(|count| (1..=1024).contains(count));
     streams.ok_or_else(|| syn::Error::new(number.span(), message))
 }
 

@@ -93,7 +93,7 @@ impl Pair {
             [Complaint::Wants(one), Complaint::Wants(other)] => {
                 let fit = if one == other { Fit::Both } else { Fit::Unknown };
                 let is_one_struct = one == other && one.starts_with("struct ");
-                let scalars = SCALARS.into_iter().map(|it| (it, fit));
+                let scalars = SCALARS.into_iter().map(|scalar| (scalar, fit));
                 let collections = [
                     (Sample::with_hole(Kind::Map, ANY_KEY), Fit::Beginning),
                     (Sample::EMPTY_MAP, if is_one_struct { Fit::Both } else { Fit::Beginning }),
@@ -102,16 +102,16 @@ impl Pair {
                 scalars.chain(collections).collect()
             }
             [Complaint::Variants(names), _] => {
-                let units = names.iter().map(|it| (Sample::Text(it), Fit::Both));
+                let units = names.iter().map(|name| (Sample::Text(name), Fit::Both));
                 let others =
-                    names.iter().map(|it| (Sample::with_hole(Kind::Map, it), Fit::Unknown));
+                    names.iter().map(|name| (Sample::with_hole(Kind::Map, name), Fit::Unknown));
                 units.chain(others).collect()
             }
             [missing, _] => {
                 let extensions = value.extensions(missing).into_iter();
                 return extensions
-                    .filter(|it| it.0 >= self.floor)
-                    .map(|it| (it.1, Fit::Unknown))
+                    .filter(|(depth, _)| *depth >= self.floor)
+                    .map(|(_, sample)| (sample, Fit::Unknown))
                     .collect();
             }
         };

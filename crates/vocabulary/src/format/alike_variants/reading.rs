@@ -67,7 +67,9 @@ impl Reading {
     }
 
     pub(super) fn has_reached_hole(&self) -> bool {
-        self.complaints.iter().any(|it| matches!(it, Complaint::Wants(_) | Complaint::Offers(..)))
+        self.complaints
+            .iter()
+            .any(|complaint| matches!(complaint, Complaint::Wants(_) | Complaint::Offers(..)))
     }
 
     /// True if the type has refused no part of the sample, but may want more.
@@ -107,7 +109,7 @@ impl Error for Noted {
             return note(Complaint::Misfit);
         }
         // All unit variants are written alike.
-        let text = Some(expected.to_string()).filter(|it| !it.starts_with("unit"));
+        let text = Some(expected.to_string()).filter(|text| !text.starts_with("unit"));
         note(Complaint::Wants(text.unwrap_or_default()))
     }
 
@@ -220,7 +222,9 @@ impl<'de> Deserializer<'de> for Feed<'_> {
         let variant = match self.0 {
             Sample::Hole(_) => return offer(Kind::Map, variants),
             Sample::Text(name) => Some(Variant(name, &Sample::Unit)),
-            Sample::Nested(Kind::Map, parts) => parts.first().map(|it| Variant(it.0, &it.1)),
+            Sample::Nested(Kind::Map, parts) => {
+                parts.first().map(|(name, content)| Variant(name, content))
+            }
             _ => None,
         };
         visitor.visit_enum(variant.ok_or_else(|| note(Complaint::Misfit))?)

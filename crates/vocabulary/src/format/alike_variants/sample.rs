@@ -76,7 +76,7 @@ impl Sample {
     }
 
     pub(super) fn path(&self) -> String {
-        Vec::from_iter(self.names().into_iter().filter(|it| *it != ANY_KEY)).join(".")
+        Vec::from_iter(self.names().into_iter().filter(|name| *name != ANY_KEY)).join(".")
     }
 
     /// A copy with another last part.

@@ -140,4 +140,4 @@ impl<T> Future for NextAll<'_, T> {
     }
 }
 
-crate::debug_struct!([T] NextAll<'_, T>, |it| waits: it.waits.len());
+crate::debug_struct!([T] NextAll<'_, T>, |next| waits: next.waits.len());

@@ -72,8 +72,9 @@ impl<'a> Row<'a> {
 
     /// Fails if a field has got its default, while the column that was meant for it is not read.
     fn check_spelling(self, fields: &[&str]) -> Result<(), ReadRowError> {
-        let unfilled = fields.iter().filter(|field| !self.columns.iter().any(|it| it == *field));
-        for column in self.columns.iter().filter(|it| !fields.contains(&it.as_str())) {
+        let unfilled =
+            fields.iter().filter(|field| !self.columns.iter().any(|column| column == *field));
+        for column in self.columns.iter().filter(|column| !fields.contains(&column.as_str())) {
             if let Some(field) = unfilled.clone().find(|field| is_meant_for(column, field)) {
                 return Err(ReadRowError::custom(format_args!(
                     "no column is named `{field}`, and no field reads the column `{column}`; select it \

@@ -54,7 +54,7 @@ pub fn varying_sql(schema: &str, sql: &str) -> Option<String> {
     let schema = schema.to_ascii_lowercase();
     let sql = sql.to_ascii_lowercase();
     let mut views = Vec::new();
-    for statement in tokens(&schema).split(|it| *it == ";") {
+    for statement in tokens(&schema).split(|token| *token == ";") {
         if let Some(view) = view_of(statement)
             && find(statement, &views).is_some()
         {
@@ -62,14 +62,15 @@ pub fn varying_sql(schema: &str, sql: &str) -> Option<String> {
         }
     }
     let all = tokens(&sql);
-    let mut statements = all.split(|it| *it == ";").filter(|it| view_of(it).is_none());
+    let mut statements =
+        all.split(|token| *token == ";").filter(|statement| view_of(statement).is_none());
     statements.find_map(|statement| find(statement, &views)).map(str::to_owned)
 }
 
 /// The name of the view that `statement` creates.
 fn view_of<'a>(statement: &[&'a str]) -> Option<&'a str> {
     let optional = ["or", "replace", "temp", "temporary", "if", "not", "exists"];
-    let mut words = statement.iter().filter(|it| !optional.contains(it));
+    let mut words = statement.iter().filter(|word| !optional.contains(word));
     (*words.next()? == "create" && *words.next()? == "view").then(|| words.next().copied())?
 }
 
@@ -87,8 +88,8 @@ fn find<'a>(statement: &[&'a str], views: &[&str]) -> Option<&'a str> {
             ([.., "always" | "default", "as"], _) => word == "identity",
             // The type of a column follows its name.
             (["create", .., "(" | ",", _], _) if SEQUENCE_TYPES.contains(&word) => {
-                before[1..].iter().take(2).any(|it| *it == "table")
-                    && !before.last().is_some_and(|it| ["select", "not"].contains(it))
+                before[1..].iter().take(2).any(|token| *token == "table")
+                    && !before.last().is_some_and(|token| ["select", "not"].contains(token))
             }
             _ => false,
         };
@@ -98,14 +99,17 @@ fn find<'a>(statement: &[&'a str], views: &[&str]) -> Option<&'a str> {
 
 /// True if the function `name` reads the clock. `rest` follows its opening parenthesis.
 fn uses_clock(name: &str, rest: &[&str]) -> bool {
-    let Some((_, least)) = TIME_FUNCTIONS.iter().find(|it| it.0 == name) else { return false };
+    let Some((_, least)) = TIME_FUNCTIONS.iter().find(|(function, _)| *function == name) else {
+        return false;
+    };
     let mut depth = 0;
     let mut arguments = 0;
     // The depth of the clauses that choose the rows of a subquery. Their texts are not its value.
     let mut clauses = None;
     for (at, token) in rest.iter().enumerate() {
         // A text that is only compared is no value of the function.
-        let is_compared = rest[..at].last().is_some_and(|it| ["when", "="].contains(it));
+        let is_compared =
+            rest[..at].last().is_some_and(|previous| ["when", "="].contains(previous));
         let is_time_value = arguments.max(1) == *least || name == "timediff";
         match *token {
             ")" if depth == 0 => break,
@@ -136,7 +140,7 @@ pub(super) fn tokens(sql: &str) -> Vec<&str> {
     let bytes = sql.as_bytes();
     let mut at = 0;
     let mut tokens = Vec::new();
-    let is_letter = |it: &&u8| it.is_ascii_alphanumeric() || **it == b'_' || !it.is_ascii();
+    let is_letter = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_' || !byte.is_ascii();
     while at < bytes.len() {
         let skipped = skip(bytes, at);
         let end = if skipped > at {
