@@ -18,16 +18,12 @@
 mod any_backend;
 mod applications;
 pub(super) mod assembly;
-mod bridges;
-mod check;
 mod features;
 mod help;
 mod module;
 mod overrides;
-mod retired;
 mod shards;
 mod start;
-mod subscribers;
 mod wiring;
 
 use std::any::type_name;
@@ -43,14 +39,14 @@ use catga_vocabulary::{
 
 pub use self::any_backend::AnyBackend;
 use self::assembly::{Assembly, MakeService};
-pub use self::check::{CHECK_VARIABLE, Checker};
 pub use self::help::OPERATOR_PROGRAM;
 pub use self::module::Module;
 use self::overrides::ConfigOverride;
 pub use self::overrides::Overridable;
+pub use self::start::{CHECK_VARIABLE, Checker};
 pub use self::wiring::Wiring;
 use crate::maintenance::backups::BackupSchedule;
-use crate::{Backend, Export, Inbox, Limits, Memory, Schedule, StartFault};
+use crate::{Backend, Export, Inbox, Limits, Memory, SagaHook, Schedule, StartFault};
 
 /// Builds and starts a node.
 ///
@@ -183,6 +179,19 @@ impl<B, E: Layer, H: Layer> Builder<B, E, H> {
             let fault = StartFault::LateLayer { layer: type_name::<L>(), missed };
             self.steps.push(Box::new(move |assembly| assembly.wiring.faults.push(fault)));
         }
+    }
+
+    /// For `catga-testkit`: adds a service to which the test keeps a reference, and lets `hook` inject faults into all
+    /// sagas.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn service_under_test<S: Service>(
+        mut self,
+        make: impl FnOnce(&mut Wiring) -> Arc<S> + Send + 'static,
+        hook: Arc<dyn SagaHook>,
+    ) -> Self {
+        self.steps.push(Box::new(move |assembly| assembly.saga_hook = Some(hook)));
+        self.with_service(Box::new(move |wiring| Ok(make(wiring))))
     }
 }
 
@@ -373,6 +382,12 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub fn requires<C: Contract>(mut self) -> Self {
         self.steps.push(Box::new(|assembly| assembly.wiring.refer_to::<C>()));
         self
+    }
+
+    /// The current backend, so that another backend can build on it.
+    #[doc(hidden)]
+    pub fn current_backend(&self) -> &B {
+        &self.backend
     }
 }
 

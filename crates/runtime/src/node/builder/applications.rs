@@ -6,9 +6,8 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_vocabulary::{DeclaredContract, Layer, Request, RequestVisitor};
+use catga_vocabulary::{Layer, Request, RequestVisitor};
 
-use super::Builder;
 use super::assembly::Assembly;
 use crate::applications::copies::event_type::EventTypes;
 use crate::applications::{
@@ -17,49 +16,13 @@ use crate::applications::{
 use crate::base::metrics::Metrics;
 use crate::calls::Calls;
 use crate::calls::description::MessageDescription;
-use crate::{Backend, Export, Import, StartFault};
+use crate::{Export, StartFault};
 
 /// Stands in for the service name of an imported message in `Assembly::handled_by`.
 const AN_IMPORT: &str = "an import";
 
-impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Uses the messages and events of another application; see [`Import`]. The edge layers that have been added so far
-    /// wrap the direct calls to that application. The node starts even if that application is down.
-    #[must_use]
-    pub fn import<C: DeclaredContract>(mut self, import: Import<C>) -> Self {
-        let edge_layers = self.edge_layers.clone();
-        let options = import.options;
-        self.options.first_wrapped.get_or_insert("Builder::import");
-        self.options.has_imports = true;
-
-        self.steps.push(Box::new(move |assembly| {
-            let mut messages = ImportedMessages {
-                assembly,
-                options: &options,
-                edge_layers,
-                descriptions: Vec::new(),
-            };
-            C::visit(&mut messages);
-            let descriptions = messages.descriptions;
-            let own_shard = None;
-            assembly.add_imports(options, &descriptions, own_shard);
-        }));
-        self
-    }
-
-    /// Lets other applications use messages and events of this one; see [`Export`].
-    #[must_use]
-    pub fn export(mut self, export: Export) -> Self {
-        self.options.exports.push(export);
-        // `start_tasks` is reached only through this function pointer, so that the linker drops its code from programs
-        // without imports and exports.
-        self.steps.push(Box::new(|assembly| assembly.applications.start = Some(start_tasks)));
-        self
-    }
-}
-
 /// Visits the contract of one import, and gives each message a handler that calls the other application.
-struct ImportedMessages<'a, E> {
+pub(super) struct ImportedMessages<'a, E> {
     assembly: &'a mut Assembly,
     options: &'a ImportOptions,
     edge_layers: Arc<E>,

@@ -46,7 +46,7 @@ use crate::node::remote_dispatch::RemoteDispatch;
 use crate::node::scheduling::Scheduling;
 use crate::read_models::tables::TableProjector;
 use crate::subscribers::{Subscription, Subscriptions, TimeLimited};
-use crate::{SagaHook, StartFault, Wiring};
+use crate::{Inbox, SagaHook, StartFault, Wiring};
 
 /// Constructs a service, or returns the reason why it cannot.
 ///
@@ -318,5 +318,26 @@ impl Assembly {
     /// Describes the release that this node runs: its event types, and its commands whose handlers take a `Tx`.
     pub(crate) fn release(&self) -> Release {
         self.wiring.schemas.release(self.announcement().durable)
+    }
+
+    /// Checks and adds an inbox. Call this after all services are added, since the check looks up the handlers of the
+    /// inbox's commands.
+    pub(super) fn add_inbox(&mut self, inbox: Inbox) {
+        for command in inbox.messages() {
+            self.wiring.claim_name(command);
+        }
+        inbox.check(&mut self.wiring.faults, &self.catalog);
+        self.claim_bridge_name(inbox.name);
+        self.wiring.declared.inboxes.extend(inbox.versions());
+        self.subscriptions.push(Subscription::of_inbox(inbox));
+    }
+
+    /// Reserves the name of a bridge. Adds a fault if the name is blank, or if a subscriber or another bridge has it.
+    fn claim_bridge_name(&mut self, name: &'static str) {
+        if name.trim().is_empty() {
+            let reason = "it needs a name, under which the journal stores its progress".to_owned();
+            self.wiring.faults.push(StartFault::Bridge { name, reason });
+        }
+        self.claim_subscriber_name(name);
     }
 }

@@ -5,21 +5,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_vocabulary::{
-    Aggregate, Command, IndexName, Layer, Service, Stream, StreamEvent, StreamName,
+    Aggregate, Command, DeclaredContract, IndexName, Layer, Stream, StreamEvent, StreamName,
 };
 
-use super::Builder;
+use super::applications::ImportedMessages;
+use super::module::{Module, add_module};
+use super::shards::{
+    ShardMessages, apply_rule, bad_shards, check_local_work_is_declared, check_own_shard,
+};
+use super::{Builder, Options};
+use crate::applications::shards::people::ShardPeople;
+use crate::applications::start_tasks;
+use crate::base::late::Late;
 use crate::leases::singleton::Singleton;
 use crate::maintenance::backups::BackupSchedule;
-use crate::{Backend, Backups, Lease, Node, SagaHook, Schedule, SingletonResult, Wiring};
+use crate::maintenance::open_work::open_for;
+use crate::node::modules::ModuleParts;
+use crate::subscribers::Subscription;
+use crate::subscribers::bridges::TableIntake;
+use crate::subscribers::renames::declarations::{Renamed, RetiredSubscription};
+use crate::{
+    Backend, Backups, Export, Import, Inbox, Lease, Memory, Node, Outbox, Schedule, SingletonResult,
+};
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// The current backend, so that another backend can build on it.
-    #[doc(hidden)]
-    pub fn current_backend(&self) -> &B {
-        &self.backend
-    }
-
     /// Declares that the program has tenants. Without this, a call with a tenant is refused.
     ///
     /// Each stream, job name, idempotency key, saga and person then belongs to a tenant, and a [list](crate::List) has
@@ -195,19 +204,234 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.steps.push(Box::new(|assembly| assembly.singletons.push(singleton)));
         self
     }
-}
 
-impl<B, E: Layer, H: Layer> Builder<B, E, H> {
-    /// For `catga-testkit`: adds a service to which the test keeps a reference, and lets `hook` inject faults into all
-    /// sagas.
+    /// Declares that the program no longer reads the stored events called `name`. Without it, a node does not start if
+    /// their type or their aggregate's method is gone.
+    ///
+    /// Read models and subscribers skip these events. The load of a stream that has one fails as `unreadable`.
+    #[must_use]
+    pub fn retired_event(mut self, name: &'static str) -> Self {
+        self.steps.push(Box::new(move |assembly| {
+            assembly.wiring.declared.retired_events.insert(name);
+        }));
+        self
+    }
+
+    /// Declares that the program no longer reads the streams of the aggregate called `name`, so that no other aggregate
+    /// is taken for the same one under a new name. The events stay in the journal.
+    #[must_use]
+    pub fn retired_aggregate(mut self, name: &'static str) -> Self {
+        self.steps.push(Box::new(move |assembly| {
+            assembly.wiring.declared.retired_aggregates.insert(name);
+        }));
+        self
+    }
+
+    /// For a test with several releases in one executable: takes only the events and aggregates in the Rust module
+    /// `path` for those of this program, besides those that the builder names.
     #[doc(hidden)]
     #[must_use]
-    pub fn service_under_test<S: Service>(
+    pub fn types_of_module(mut self, path: &'static str) -> Self {
+        self.steps.push(Box::new(move |assembly| assembly.wiring.declared.module = Some(path)));
+        self
+    }
+
+    /// Declares that the subscriber, outbox or inbox `name` was called `former`. It continues at the cursor of `former`,
+    /// with its dead letters and idempotency keys. After a rollback, `former` takes them back.
+    ///
+    /// Without this or [`retired_subscriber`](Self::retired_subscriber), the start is refused if a subscriber with a
+    /// cursor is gone and a new one takes its events.
+    #[must_use]
+    pub fn renamed_subscriber(mut self, former: &'static str, name: &'static str) -> Self {
+        self.steps.push(Box::new(move |assembly| {
+            assembly.subscriptions.declarations.renamed.push(Renamed { former, name });
+        }));
+        self
+    }
+
+    /// Declares that no subscriber, outbox or inbox of this program continues the work of `name`. A new subscriber may
+    /// then get events that `name` has processed. The cursor of `name` stays until an operator removes it.
+    #[must_use]
+    pub fn retired_subscriber(mut self, name: &'static str) -> Self {
+        self.steps.push(Box::new(move |assembly| {
+            assembly.subscriptions.declarations.retired.push(name);
+        }));
+        self
+    }
+
+    /// Declares that the subscriber or outbox `subscriber` no longer takes the events that are called `event`.
+    ///
+    /// Without this, it waits at such an event for a release that takes it, so that a rollback loses none.
+    #[must_use]
+    pub fn retired_subscription(mut self, subscriber: &'static str, event: &'static str) -> Self {
+        self.steps.push(Box::new(move |assembly| {
+            let retired = RetiredSubscription { subscriber, event };
+            assembly.subscriptions.declarations.retired_subscriptions.push(retired);
+        }));
+        self
+    }
+
+    /// Publishes recorded events to a broker; see [`Outbox`].
+    #[must_use]
+    pub fn publish(mut self, outbox: Outbox) -> Self {
+        self.steps.push(Box::new(|assembly| {
+            for event in outbox.messages() {
+                assembly.wiring.claim_name(event);
+            }
+            for event in outbox.messages() {
+                assembly.wiring.inventory.event(event.name).readers.insert(("outbox", outbox.name));
+            }
+            outbox.declare(&mut assembly.wiring.declared);
+
+            outbox.check(&mut assembly.wiring.faults);
+            assembly.claim_bridge_name(outbox.name);
+            assembly.subscriptions.push(Subscription::of_outbox(outbox, assembly.wiring.people()));
+        }));
+        self
+    }
+
+    /// Turns the messages of a broker into commands; see [`Inbox`].
+    #[must_use]
+    pub fn take(mut self, mut inbox: Inbox) -> Self {
+        // The code that runs an inbox is reached only through this function pointer, so a program without an inbox does
+        // not contain that code. `open_for` is passed in because it reads the records of jobs and sagas, on which the
+        // code of bridges must not depend.
+        inbox.run = Some(|intake| {
+            Box::pin(intake.run(|intake, table| {
+                let table_intake =
+                    TableIntake { intake, table, open_for: |node| Box::pin(open_for(node)) };
+                Box::pin(table_intake.run())
+            }))
+        });
+        self.options.inboxes.push(inbox);
+        self
+    }
+
+    /// Uses the messages and events of another application; see [`Import`]. The edge layers that have been added so far
+    /// wrap the direct calls to that application. The node starts even if that application is down.
+    #[must_use]
+    pub fn import<C: DeclaredContract>(mut self, import: Import<C>) -> Self {
+        let edge_layers = self.edge_layers.clone();
+        let options = import.options;
+        self.options.first_wrapped.get_or_insert("Builder::import");
+        self.options.has_imports = true;
+
+        self.steps.push(Box::new(move |assembly| {
+            let mut messages = ImportedMessages {
+                assembly,
+                options: &options,
+                edge_layers,
+                descriptions: Vec::new(),
+            };
+            C::visit(&mut messages);
+            let descriptions = messages.descriptions;
+            let own_shard = None;
+            assembly.add_imports(options, &descriptions, own_shard);
+        }));
+        self
+    }
+
+    /// Lets other applications use messages and events of this one; see [`Export`].
+    #[must_use]
+    pub fn export(mut self, export: Export) -> Self {
+        self.options.exports.push(export);
+        // `start_tasks` is reached only through this function pointer, so that the linker drops its code from programs
+        // without imports and exports.
+        self.steps.push(Box::new(|assembly| assembly.applications.start = Some(start_tasks)));
+        self
+    }
+
+    /// Makes this application the shard `number` of an [import of shards](Import::sharded). The services of this node
+    /// handle the messages whose keys belong to this shard. Any other message goes to the shard of its key. An export
+    /// must [offer](Export::trusted_shards) the same contract to the other shards.
+    ///
+    /// Unless this is the only shard, the journal belongs to it for ever. The first start on that journal waits until
+    /// shard 0 has confirmed the list of shards, and fails after a minute without that confirmation.
+    #[must_use]
+    pub fn shard<C: DeclaredContract>(mut self, number: usize, import: Import<C>) -> Self {
+        let options = import.options;
+        // This step wraps the handlers of the services, so it runs after all services are added.
+        self.options.late_steps.push(Box::new(move |assembly| {
+            let own = match check_own_shard(assembly, &options, number) {
+                Ok(own) => Arc::new(own),
+                Err(why) => {
+                    assembly.wiring.faults.push(bad_shards(options.name(), why));
+                    return;
+                }
+            };
+
+            let mut messages = ShardMessages { assembly, own: &own, descriptions: Vec::new() };
+            C::visit(&mut messages);
+            let descriptions = messages.descriptions;
+            check_local_work_is_declared(assembly, &own.shards, &descriptions);
+            assembly.add_imports(options, &descriptions, Some(number));
+
+            assembly.wiring.inventory.shard = Some(own.shards.applications()[number].clone());
+            assembly.applications.shard = Some(own.clone());
+            assembly.shard = Some(own.clone());
+
+            // Let the node fetch a person's encryption key from another shard. That needs the links to the shards, so
+            // it is set up later, once the work items and their links exist.
+            let shard = own.clone();
+            assembly.sagas.push(Box::new(move |_, scheduling, _| {
+                let people = ShardPeople(shard, Late::of(&scheduling.calls));
+                scheduling.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
+            }));
+
+            apply_rule(assembly, &own);
+        }));
+        self
+    }
+
+    /// Adds a named part of the program. The layers that have been added so far wrap the module. A layer that `add`
+    /// gives to the module applies only inside the module.
+    ///
+    /// [`Node::modules`](crate::Node::modules) and the health of the node say which module has a problem.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Command, Serialize, Deserialize)]
+    /// # #[command(name = "books.close")]
+    /// # struct CloseBooks {}
+    /// # struct Payments;
+    /// # #[service]
+    /// # impl Payments { async fn close(&self, _cmd: CloseBooks) -> Answer<()> { Ok(()) } }
+    /// let builder = Catga::builder().module("payments", |m| {
+    ///     m.service(|_| Payments).schedule("close-books", "0 3 * * *", || CloseBooks {})
+    /// });
+    /// ```
+    #[must_use]
+    pub fn module<F: Layer, I: Layer>(
         mut self,
-        make: impl FnOnce(&mut Wiring) -> Arc<S> + Send + 'static,
-        hook: Arc<dyn SagaHook>,
+        name: &'static str,
+        add: impl FnOnce(Module<E, H>) -> Module<F, I>,
     ) -> Self {
-        self.steps.push(Box::new(move |assembly| assembly.saga_hook = Some(hook)));
-        self.with_service(Box::new(move |wiring| Ok(make(wiring))))
+        let edge_layers = self.edge_layers.clone();
+        let handler_layers = self.handler_layers.clone();
+        let empty = Builder {
+            options: Options::default(),
+            // A module has no backend, so this is only a placeholder.
+            backend: Memory,
+            edge_layers,
+            handler_layers,
+            steps: Vec::new(),
+        };
+        let Module(Builder { options, steps, .. }) = add(Module(empty));
+
+        // The methods of `Module` set only these options.
+        self.options.schedules.extend(options.schedules);
+        self.options.first_wrapped = self.options.first_wrapped.or(options.first_wrapped);
+        self.options.has_layers |= options.has_layers;
+
+        // The subscribers and views of the module are those that the assembly gains while the module's steps run.
+        self.steps.push(Box::new(move |assembly| {
+            let before = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
+            for step in steps {
+                step(assembly);
+            }
+            let after = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
+            add_module(assembly, after.without(&before));
+        }));
+        self
     }
 }

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use catga_vocabulary::{Command, Contract, Identity, Layer, Service, Stack, Subscriber};
 
+use super::Builder;
 use super::assembly::Assembly;
-use super::{Builder, Options};
 use crate::node::modules::ModuleParts;
-use crate::{Backend, Memory, Schedule, StartFault, Wiring};
+use crate::{Memory, Schedule, StartFault, Wiring};
 
 /// Collects the services, subscribers, schedules and layers of one [module](Builder::module).
 ///
@@ -48,62 +48,8 @@ use crate::{Backend, Memory, Schedule, StartFault, Wiring};
 #[must_use = "a module has only what its function returns"]
 pub struct Module<E = Identity, H = Identity>(Builder<Memory, E, H>);
 
-impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Adds a named part of the program. The layers that have been added so far wrap the module. A layer that `add`
-    /// gives to the module applies only inside the module.
-    ///
-    /// [`Node::modules`](crate::Node::modules) and the health of the node say which module has a problem.
-    ///
-    /// ```
-    /// # use catga::prelude::*;
-    /// # #[derive(Command, Serialize, Deserialize)]
-    /// # #[command(name = "books.close")]
-    /// # struct CloseBooks {}
-    /// # struct Payments;
-    /// # #[service]
-    /// # impl Payments { async fn close(&self, _cmd: CloseBooks) -> Answer<()> { Ok(()) } }
-    /// let builder = Catga::builder().module("payments", |m| {
-    ///     m.service(|_| Payments).schedule("close-books", "0 3 * * *", || CloseBooks {})
-    /// });
-    /// ```
-    #[must_use]
-    pub fn module<F: Layer, I: Layer>(
-        mut self,
-        name: &'static str,
-        add: impl FnOnce(Module<E, H>) -> Module<F, I>,
-    ) -> Self {
-        let edge_layers = self.edge_layers.clone();
-        let handler_layers = self.handler_layers.clone();
-        let empty = Builder {
-            options: Options::default(),
-            // A module has no backend, so this is only a placeholder.
-            backend: Memory,
-            edge_layers,
-            handler_layers,
-            steps: Vec::new(),
-        };
-        let Module(Builder { options, steps, .. }) = add(Module(empty));
-
-        // The methods of `Module` set only these options.
-        self.options.schedules.extend(options.schedules);
-        self.options.first_wrapped = self.options.first_wrapped.or(options.first_wrapped);
-        self.options.has_layers |= options.has_layers;
-
-        // The subscribers and views of the module are those that the assembly gains while the module's steps run.
-        self.steps.push(Box::new(move |assembly| {
-            let before = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
-            for step in steps {
-                step(assembly);
-            }
-            let after = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
-            add_module(assembly, after.without(&before));
-        }));
-        self
-    }
-}
-
 /// Adds a module to the assembly. Adds a fault if its name is blank or already taken.
-fn add_module(assembly: &mut Assembly, parts: ModuleParts) {
+pub(super) fn add_module(assembly: &mut Assembly, parts: ModuleParts) {
     let mut add_fault = |why: &str| {
         let value = format!("{:?}", parts.name);
         let why = why.to_owned();

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use catga_config::{SETTINGS, Settings};
 use catga_host::Environment;
-use catga_vocabulary::{Layer, NodeName};
+use catga_vocabulary::NodeName;
 
-use super::{AnyBackend, Builder, UntypedBuilder};
+use super::{AnyBackend, UntypedBuilder};
 use crate::base::limits::add_origins;
 use crate::maintenance::backups::BackupSchedule;
 use crate::node::durability::Durability;
-use crate::{Backend, Backups, StartFault};
+use crate::{Backups, StartFault};
 
 /// The settings that a configuration can override before a node starts.
 #[derive(Debug)]
@@ -33,25 +33,6 @@ pub struct Overridable {
 
 /// Applies a configuration to the options of a node.
 pub(super) type ConfigOverride = Box<dyn FnOnce(&mut Overridable) + Send>;
-
-impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Runs `change` when the node starts. `Builder::rehearse` does not run it: a rehearsal must open only a copy of
-    /// the data, and `change` could point it at the real data.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn override_at_start(
-        mut self,
-        change: impl FnOnce(&mut Overridable) + Send + 'static,
-    ) -> Self {
-        self.options.config_override = Some(Box::new(change));
-        self
-    }
-
-    pub(super) fn into_untyped(self) -> UntypedBuilder {
-        let backend = AnyBackend::new(self.backend);
-        UntypedBuilder { options: self.options, backend, steps: self.steps }
-    }
-}
 
 impl UntypedBuilder {
     /// Applies the configuration to the name, the backend and the other options. Without a configuration, some

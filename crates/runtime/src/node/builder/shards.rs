@@ -7,69 +7,20 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_vocabulary::{
-    DeclaredContract, Dispatch, Format, Identity, Layer, Request, RequestVisitor, StreamName,
-};
+use catga_vocabulary::{Dispatch, Format, Identity, Layer, Request, RequestVisitor, StreamName};
 
-use super::Builder;
 use super::applications::dispatch_to;
 use super::assembly::Assembly;
 use crate::applications::shards::identity::NEXT_ASKED;
-use crate::applications::shards::people::ShardPeople;
 use crate::applications::shards::rule::Rule;
 use crate::applications::shards::witnesses::Witnesses;
 use crate::applications::shards::{OwnShard, ShardDispatch, saga_search};
 use crate::applications::{ImportOptions, is_command};
-use crate::base::late::Late;
 use crate::calls::description::MessageDescription;
-use crate::{Backend, Export, Import, Shards, StartFault};
-
-impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
-    /// Makes this application the shard `number` of an [import of shards](Import::sharded). The services of this node
-    /// handle the messages whose keys belong to this shard. Any other message goes to the shard of its key. An export
-    /// must [offer](Export::trusted_shards) the same contract to the other shards.
-    ///
-    /// Unless this is the only shard, the journal belongs to it for ever. The first start on that journal waits until
-    /// shard 0 has confirmed the list of shards, and fails after a minute without that confirmation.
-    #[must_use]
-    pub fn shard<C: DeclaredContract>(mut self, number: usize, import: Import<C>) -> Self {
-        let options = import.options;
-        // This step wraps the handlers of the services, so it runs after all services are added.
-        self.options.late_steps.push(Box::new(move |assembly| {
-            let own = match check_own_shard(assembly, &options, number) {
-                Ok(own) => Arc::new(own),
-                Err(why) => {
-                    assembly.wiring.faults.push(bad_shards(options.name(), why));
-                    return;
-                }
-            };
-
-            let mut messages = ShardMessages { assembly, own: &own, descriptions: Vec::new() };
-            C::visit(&mut messages);
-            let descriptions = messages.descriptions;
-            check_local_work_is_declared(assembly, &own.shards, &descriptions);
-            assembly.add_imports(options, &descriptions, Some(number));
-
-            assembly.wiring.inventory.shard = Some(own.shards.applications()[number].clone());
-            assembly.applications.shard = Some(own.clone());
-            assembly.shard = Some(own.clone());
-
-            // Let the node fetch a person's encryption key from another shard. That needs the links to the shards, so
-            // it is set up later, once the work items and their links exist.
-            let shard = own.clone();
-            assembly.sagas.push(Box::new(move |_, scheduling, _| {
-                let people = ShardPeople(shard, Late::of(&scheduling.calls));
-                scheduling.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
-            }));
-
-            apply_rule(assembly, &own);
-        }));
-        self
-    }
-}
+use crate::{Export, Shards, StartFault};
 
 /// Checks the arguments of [`Builder::shard`]. Returns the shard of this node, or says what is wrong.
-fn check_own_shard(
+pub(super) fn check_own_shard(
     assembly: &Assembly,
     options: &ImportOptions,
     number: usize,
@@ -93,7 +44,7 @@ fn check_own_shard(
 }
 
 /// Applies the [`Rule`] of the shard to all that the builder knows, and lets the running node apply it to the rest.
-fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
+pub(super) fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
     let rule = own.rule.clone();
     let wiring = &assembly.wiring;
     let mut admissions = Vec::new();
@@ -129,7 +80,7 @@ fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
 }
 
 /// Visits the contract of the shards on a node that belongs to one of them, and routes each message by its key.
-struct ShardMessages<'a> {
+pub(super) struct ShardMessages<'a> {
     assembly: &'a mut Assembly,
     own: &'a OwnShard,
     /// The descriptions of the messages that have been visited so far.
@@ -256,7 +207,7 @@ fn callee_of_work(
 ///
 /// There are two kinds of such work. A message outside the contract runs on whichever shard it reaches. And a
 /// subscriber or an outbox of a copied event runs on every shard, since each shard has a copy of the event.
-fn check_local_work_is_declared(
+pub(super) fn check_local_work_is_declared(
     assembly: &mut Assembly,
     shards: &Shards,
     contract: &[MessageDescription],
@@ -295,6 +246,6 @@ fn check_local_work_is_declared(
 }
 
 /// The fault for a wrong configuration of the group of shards called `name`.
-fn bad_shards(name: &str, why: String) -> StartFault {
+pub(super) fn bad_shards(name: &str, why: String) -> StartFault {
     StartFault::BadOption { option: "shards", value: format!("{name:?}"), why }
 }

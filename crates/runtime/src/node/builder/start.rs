@@ -4,25 +4,34 @@
 //! configuration and runs these steps. It fails with all errors found, or else opens the journal. [`Starting`] then
 //! starts the node on that journal.
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 
 use catga_host::{BoxFuture, Environment, StopSignals, TokioHost};
-use catga_vocabulary::{Layer, NodeName, ReadLevel};
+use catga_vocabulary::{Identity, Layer, NodeName, ReadLevel};
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
-use super::{Builder, CHECK_VARIABLE, DEFAULT_NAME, Options, UntypedBuilder, help};
+use super::overrides::Overridable;
+use super::{AnyBackend, Builder, CHECK_VARIABLE, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
 use crate::base::supervisor::is_safe_mode_requested;
 use crate::leases::singleton::Singleton;
 use crate::maintenance::backups::BackupGate;
 use crate::maintenance::rehearsal::rehearse;
 use crate::node::durability::Durability;
+use crate::node::history_types::HistoryTypes;
 use crate::node::start::{Starting, journal_fault};
 use crate::sagas::operators::incident::IncidentRun;
 use crate::sagas::replay_run;
-use crate::{Backend, Node, Parts, Rehearsal, StartError, StartFault};
+use crate::{Backend, Memory, Node, Parts, Rehearsal, StartError, StartFault, Trial};
+
+/// The variable that names the directory in which `check` has put its request.
+pub const CHECK_VARIABLE: &str = "CATGA_CHECK";
+
+/// Answers the request in a directory, and ends the process. The runtime itself opens no data directory.
+pub type Checker = fn(Builder, PathBuf) -> BoxFuture<'static, ()>;
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
@@ -99,6 +108,37 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             step(&mut assembly);
         }
         std::mem::take(&mut assembly.wiring.faults)
+    }
+
+    /// Runs `change` when the node starts. `Builder::rehearse` does not run it: a rehearsal must open only a copy of
+    /// the data, and `change` could point it at the real data.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn override_at_start(
+        mut self,
+        change: impl FnOnce(&mut Overridable) + Send + 'static,
+    ) -> Self {
+        self.options.config_override = Some(Box::new(change));
+        self
+    }
+
+    pub(super) fn into_untyped(self) -> UntypedBuilder {
+        let backend = AnyBackend::new(self.backend);
+        UntypedBuilder { options: self.options, backend, steps: self.steps }
+    }
+
+    /// Sets what [`start`](Self::start) does under [`CHECK_VARIABLE`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checked_by(mut self, checker: Checker) -> Self {
+        self.options.checker = Some(checker);
+        self
+    }
+
+    /// Returns the same program without its backend, which may reach the real journal. Its services keep their layers.
+    #[doc(hidden)]
+    pub fn without_backend(self) -> Builder {
+        self.into_untyped().without_backend()
     }
 }
 
@@ -241,5 +281,66 @@ impl UntypedBuilder {
             parts,
             tasks: Vec::new(),
         })
+    }
+
+    fn without_backend(self) -> Builder {
+        Builder {
+            options: self.options,
+            backend: Memory,
+            edge_layers: Arc::new(Identity),
+            handler_layers: Arc::new(Identity),
+            steps: self.steps,
+        }
+    }
+
+    /// Answers the request in `dir`, and ends the process. Returns only if this program has no [`Checker`].
+    pub(super) async fn answer_check(self, dir: PathBuf) -> StartError {
+        if let Some(checker) = self.options.checker {
+            checker(self.without_backend(), dir).await;
+        }
+        StartError::new(vec![StartFault::BadOption {
+            option: CHECK_VARIABLE,
+            value: "set".to_owned(),
+            why: "`check` needs `Catga::builder()` and the feature `cluster` of `catga`".to_owned(),
+        }])
+    }
+}
+
+impl Builder {
+    /// Tries the start of the node `name` on `copy`, which it changes. Of the configuration it takes only the limits
+    /// and the like: the other settings name the real journal and the real backups. `original` is the incarnation of
+    /// that journal.
+    ///
+    /// # Errors
+    /// When the builder is invalid, or `copy` cannot be opened.
+    #[doc(hidden)]
+    pub fn try_start(
+        mut self,
+        name: NodeName,
+        copy: AnyBackend,
+        original: u64,
+    ) -> BoxFuture<'static, Result<Trial, StartError>> {
+        if let Some(apply) = self.options.config_override.take() {
+            self.options.config_override = Some(Box::new(|node: &mut Overridable| {
+                apply(node);
+                node.faults.clear();
+            }));
+        }
+        self.options.is_trial = true;
+        let mut builder = self.into_untyped().apply_config();
+        builder.options.name = Some(name);
+        builder.backend = copy;
+        Box::pin(async move { Ok(Box::pin(builder.open().await?.try_out(original)).await) })
+    }
+
+    /// Constructs the services, and returns the types with which the program reads its events.
+    #[doc(hidden)]
+    pub fn history_types(self) -> HistoryTypes {
+        let person_ids_are_global = self.options.person_ids_are_global;
+        let mut assembly = Assembly { person_ids_are_global, ..Assembly::default() };
+        for step in self.steps.into_iter().chain(self.options.late_steps) {
+            step(&mut assembly);
+        }
+        HistoryTypes::of(&assembly)
     }
 }
