@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::resume::Resumed;
-use super::{Starting, balancing, journal_fault};
+use super::{Resumed, Starting, balancing, journal_fault};
 use crate::applications::shards::identity::ShardStart;
 use crate::command::releases::catalog::record_release;
 use crate::maintenance::database_checkpoint::DatabaseCheckpointer;
@@ -12,7 +11,7 @@ use crate::maintenance::retention::{Readers, Retention};
 use crate::node::health::keep_checking;
 use crate::read_models::copies::ViewCopies;
 use crate::scheduler::downtime::{LastReading, report_if_uncounted};
-use crate::{Node, StartError, applications};
+use crate::{Node, StartError, StartFault, applications};
 
 impl Starting {
     pub(super) async fn launch(self, resumed: Resumed) -> Result<Node, StartError> {
@@ -151,4 +150,30 @@ async fn start_scheduled_work(
     tasks.push(scheduler);
     tasks.push(retention);
     tasks.extend(checks);
+}
+
+/// Fetches each peer's announcement, which lists the work that the peer can run, and then announces this node. Does
+/// nothing unless the node is balanced.
+///
+/// # Errors
+/// When this node and a peer both have sagas, but none in common. One node must be able to run all sagas.
+pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
+    let commands = &node.0.commands;
+    let Some(balance) = &commands.balancer.balance else { return Ok(()) };
+    commands.balancer.exchange_announcements().await;
+    if let Some(peer) = balance.directory.peer_with_other_sagas() {
+        let sagas: Vec<_> = node.0.scheduling.scheduler.catalog.sagas().collect();
+        return Err(StartError::new(vec![StartFault::BadOption {
+            option: "sagas",
+            value: sagas.join(", "),
+            why: format!(
+                "{peer} has other sagas, and one node runs all sagas of a cluster: give the nodes that have \
+                 sagas the same ones"
+            ),
+        }]));
+    }
+
+    let is_outdated = commands.releases.outdated().is_some();
+    commands.balancer.announce(is_outdated).await;
+    Ok(())
 }
