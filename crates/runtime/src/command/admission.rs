@@ -34,11 +34,9 @@ pub(crate) mod former_keys;
 mod in_flight;
 mod key_retention;
 mod lookup;
-mod moved_commands;
 mod overload;
 mod overload_detector;
 mod payload_hashes;
-mod permits;
 pub(crate) mod saga_keys;
 pub(crate) mod stored_shapes;
 mod throttle;
@@ -49,9 +47,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_engine::{IdempotencyKey, Lookup, RecordedAnswer};
+use catga_host::timeout;
 use catga_journal::FillLevel;
 use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Timestamp, payload_hash};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
 use self::backlog::{Backlog, BacklogEntry};
@@ -69,9 +68,13 @@ use self::saga_keys::SagaKeys;
 pub(crate) use self::throttle::TableGate;
 use self::throttle::Throttle;
 use crate::base::context::NodeContext;
+use crate::base::lifecycle::shutting_down;
 use crate::command::forward::ForwardedCommand;
 use crate::command::ids::MessageIds;
 use crate::command::secrets::Secrets;
+
+/// How many bytes of payload count as one more command against `limits.in_flight`.
+const PAYLOAD_PER_PERMIT: usize = 16 << 10;
 
 /// Admits commands, and keeps track of the commands that wait or run on this node.
 #[derive(Debug)]
@@ -333,5 +336,70 @@ impl Admission {
         let identity = || self.identity(key, id);
         let entry = self.backlog.enter(&*self.node.host, remaining, &self.in_flight, identity);
         (now.saturating_add(remaining), entry)
+    }
+
+    /// The number of permits that a command needs. It never exceeds the total, or the command could never run.
+    fn permits_for(&self, payload_bytes: usize) -> u32 {
+        let needed = 1 + payload_bytes / PAYLOAD_PER_PERMIT;
+        u32::try_from(needed.min(self.node.limits.in_flight)).unwrap_or(u32::MAX)
+    }
+
+    /// Waits for `needed` permits, for at most `limits.queue_wait` and not beyond the deadline `until`.
+    #[cold]
+    async fn wait_for_permit(
+        &self,
+        name: &str,
+        entry: &BacklogEntry<'_>,
+        needed: u32,
+        until: Duration,
+    ) -> Result<SemaphorePermit<'_>, Fault> {
+        let _waiting = entry.count_as_waiting();
+        let remaining = until.saturating_sub(self.node.host.now());
+        let wait = self.node.limits.queue_wait.min(remaining);
+
+        let acquired = timeout(&*self.node.host, wait, self.permits.acquire_many(needed)).await;
+        match acquired {
+            Ok(Ok(permit)) => Ok(permit),
+            // `close` has run: the node is shutting down, and its last commands have ended.
+            Ok(Err(_closed)) => Err(shutting_down()),
+            Err(_elapsed) => {
+                entry.count_permit_timeout();
+                self.warn_of_permit_timeouts();
+                let message = format!(
+                    "`{name}` waited {wait:?} while {} commands were in flight \
+                     (`limits.in_flight`); try again later",
+                    self.node.limits.in_flight
+                );
+                Err(Fault::no_room(message).with_retry_after(wait))
+            }
+        }
+    }
+
+    fn warn_of_permit_timeouts(&self) {
+        if self.backlog.is_warning_due(self.node.host.now()) {
+            let node = &self.node.name;
+            let in_flight = self.node.limits.in_flight;
+            tracing::warn!(%node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
+        }
+    }
+
+    /// Stops admitting the commands of peers, and waits until no command is in flight.
+    pub(crate) async fn idle(&self) {
+        // Peers are turned away first. Otherwise their commands would queue behind the wait for all permits, and fail
+        // as overloaded.
+        self.node.lifecycle.leave();
+        let _all = self.all_permits().await;
+    }
+
+    /// Waits until no command is in flight. No command is admitted afterwards.
+    pub(crate) async fn close(&self) {
+        let _all = self.all_permits().await;
+        self.permits.close();
+    }
+
+    /// Waits for all permits. Returns `None` if the semaphore is already closed.
+    async fn all_permits(&self) -> Option<SemaphorePermit<'_>> {
+        let all = u32::try_from(self.node.limits.in_flight).unwrap_or(u32::MAX);
+        self.permits.acquire_many(all).await.ok()
     }
 }

@@ -9,20 +9,22 @@
 //! - [`internal_effect`] commits an effect that has no caller, such as that of a subscriber.
 //! - [`chain`] commits several internal effects in order, without waiting for each verdict.
 
-mod append;
-mod chain;
 mod internal_effect;
 mod writes;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catga_engine::{Effect, RecordWrite, RecordedAnswer};
-use catga_journal::{Committed, Pending, Role};
-use catga_vocabulary::{AttemptId, Condition, Context, Fault, MessageId, NewEvent, Outcome};
+use catga_engine::{Effect, RecordWrite, RecordedAnswer, Verdict};
+use catga_journal::{Committed, Pending, RecordedOutcome, Role};
+use catga_vocabulary::{
+    AttemptId, Condition, Context, Fault, MessageId, NewEvent, Offset, Outcome,
+};
 
 pub(crate) use self::internal_effect::InternalEffect;
 pub(crate) use self::writes::{JoinedWork, Writes, changed_meanwhile};
+use super::faults::invalid_effect;
+use super::forward::{Target, effect_request, is_retried_at_leader};
 use crate::base::context::NodeContext;
 use crate::base::telemetry::Stage;
 use crate::command::admission::call_context::metadata;
@@ -187,5 +189,128 @@ impl Committer {
     pub(super) fn next_attempt(&self, message: MessageId) -> AttemptId {
         let sequence = self.attempts.fetch_add(1, Ordering::Relaxed);
         AttemptId { message, term: self.node.journal.term(), sequence }
+    }
+
+    /// Commits `writes` as the effect of `call`, and returns the offset of the effect.
+    ///
+    /// # Errors
+    /// The fault is `Contention` if a condition does not hold.
+    pub(crate) async fn append_writes(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        writes: Writes,
+        context: &Context,
+    ) -> Result<Offset, Fault> {
+        let Writes { events, records, conditions } = writes;
+        let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
+        effect.records = records;
+        add_receipt(context, &mut effect);
+        self.append(call, effect).await
+    }
+
+    /// Records `answer` under the idempotency key of `call`, unless that key already has an effect.
+    ///
+    /// `code` is the code of the rejection, if the answer is a rejection.
+    pub(crate) async fn append_answer(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        answer: RecordedAnswer,
+        code: Option<&str>,
+        context: &Context,
+    ) -> Result<(), Fault> {
+        let mut effect = self.effect(call, context, answer, Vec::new(), Vec::new());
+        if let Some(code) = code {
+            effect.records.push(RecordedOutcome::code_write(code));
+        }
+        add_receipt(context, &mut effect);
+        self.append(call, effect).await.map(drop)
+    }
+
+    /// Commits `effect`, through the leader if this node has peers. Returns the offset of the effect.
+    async fn append(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        effect: Effect,
+    ) -> Result<Offset, Fault> {
+        let appended = if self.node.peers.is_some() {
+            Box::pin(self.append_at_leader(call, effect)).await
+        } else {
+            self.append_locally(call, effect).await
+        };
+        appended.inspect_err(|fault| self.ids.check_expired(call.id, fault))
+    }
+
+    /// Commits `effect` through this node's own journal. Returns the offset of the effect.
+    pub(crate) async fn append_locally(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        effect: Effect,
+    ) -> Result<Offset, Fault> {
+        if let Some(delay) = self.shields.wait(&effect.events, None, call.until) {
+            delay.await;
+        }
+        let id = effect.id;
+        let key = effect.key.clone();
+        let pending = self.propose(call, effect)?;
+        match self.wait_for_verdict(call, pending).await?.verdict {
+            Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(offset),
+            Verdict::Invalid(rejection) => Err(invalid_effect(id, key.as_ref(), rejection)),
+            Verdict::Conflict { .. } => Err(changed_meanwhile()),
+        }
+    }
+
+    /// Commits `effect` at the current leader, which may be this node. Tries again at the next leader until the effect
+    /// is recorded or the call has failed.
+    async fn append_at_leader(
+        &self,
+        call: &mut AdmittedCommand<'_>,
+        effect: Effect,
+    ) -> Result<Offset, Fault> {
+        let mut leader_call = self.forwarder.leader_call(call);
+        let appended = loop {
+            match leader_call.next_target().await {
+                Ok(Target::Local) => {
+                    match self.append_locally(call, self.restamped(&effect)).await {
+                        // This node may have lost its leadership, so the loop looks for the leader again.
+                        Err(fault) if is_retried_at_leader(&fault) => {
+                            leader_call.failed_locally(&fault);
+                        }
+                        // The fault is final, unless this node finds that an earlier try has counted.
+                        Err(fault) => break leader_call.conclude(fault).await.into_result(),
+                        Ok(offset) => break Ok(offset),
+                    }
+                }
+                Ok(Target::Remote(leader)) => {
+                    let remaining = call.until.saturating_sub(self.node.host.now());
+                    call.set_in_doubt(true);
+                    let mut sent = effect.clone();
+                    self.releases.catalog.complete(&mut sent);
+                    let request = effect_request(sent, remaining);
+                    match leader_call.send(&leader, request).await {
+                        Ok(Some(answer)) => break Ok(answer.offset.unwrap_or_default()),
+                        // The request must be sent again.
+                        Ok(None) => call.set_in_doubt(leader_call.is_in_doubt()),
+                        // No answer has arrived, but the call is over: this node has applied the effect, or the call
+                        // has failed.
+                        Err(resolution) => break resolution.into_result(),
+                    }
+                }
+                // While it waited for a leader, this node has applied the effect or the call has failed.
+                Err(resolution) => break resolution.into_result(),
+            }
+        };
+        call.set_in_doubt(appended.is_err() && leader_call.is_in_doubt());
+        let offset = appended?;
+
+        // The caller must be able to read its event on this node as soon as the call returns.
+        self.node.wait_applied(offset).await;
+        Ok(offset)
+    }
+
+    /// Copies `effect`, and gives the copy a new attempt id of this node.
+    pub(crate) fn restamped(&self, effect: &Effect) -> Effect {
+        let mut effect = effect.clone();
+        effect.attempt = self.next_attempt(effect.id);
+        effect
     }
 }

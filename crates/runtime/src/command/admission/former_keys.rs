@@ -5,15 +5,11 @@
 //! recorded before the [`mark`] counts, since the program still records its own keys under those names.
 
 use bytes::Bytes;
-use catga_engine::IdempotencyKey;
 use catga_journal::Journal;
 use catga_vocabulary::key_owners::OF_CLIENT;
-use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Offset, Outcome, StreamName};
+use catga_vocabulary::{Context, Fault, FaultCode, Offset, StreamName};
 
-use super::Admission;
-use super::call_context::{idempotency_key, scoped_key};
 use crate::command::commit::Writes;
-use crate::command::jobs::ids::saga_stream;
 
 /// The key of the record that precedes all keys with their present owners. It is empty in a journal that began with it.
 const MARK: &str = "catga.journal/key-owners";
@@ -36,53 +32,8 @@ pub(crate) async fn marked_at(journal: &dyn Journal) -> Result<Option<Offset>, F
 }
 
 /// True if an earlier release has recorded the effect at `offset`.
-async fn is_former(journal: &dyn Journal, offset: Offset) -> Result<bool, Fault> {
+pub(super) async fn is_former(journal: &dyn Journal, offset: Offset) -> Result<bool, Fault> {
     Ok(marked_at(journal).await?.is_none_or(|mark| offset < mark))
-}
-
-impl Admission {
-    /// The key under which the call of the command `name` is recorded, or will be.
-    pub(super) async fn stored_key(
-        &self,
-        name: &str,
-        context: &Context,
-    ) -> Result<Option<IdempotencyKey>, Fault> {
-        if let Some(key) = &context.key
-            && let Some(owner) = context.former_owner_of_key()
-        {
-            // A node admits calls only after it has applied its own session, which follows all such effects.
-            let former = scoped_key(Some(owner), name, key.to_string());
-            if self.is_recorded_for(&former, saga_stream(name, key, Some(owner)), context).await? {
-                check_sender_known(context)?;
-                return Ok(Some(former));
-            }
-        }
-        Ok(idempotency_key(name, context))
-    }
-
-    async fn is_recorded_for(
-        &self,
-        key: &IdempotencyKey,
-        saga: StreamName,
-        context: &Context,
-    ) -> Result<bool, Fault> {
-        let journal = &*self.node.journal;
-        // If a read fails, this call may be the recorded one.
-        let in_doubt = |fault: Fault| fault.with_outcome(Outcome::Unknown);
-        if let Some((offset, _)) =
-            journal.recorded(MessageId::default(), Some(key)).await.map_err(in_doubt)?
-        {
-            if !is_former(journal, offset).await.map_err(in_doubt)? {
-                return Ok(false);
-            }
-            let outcome = self.node.outcome(offset).await?;
-            return Ok(
-                context.is_former_sender(outcome.principal.as_deref(), outcome.tenant.as_deref())
-            );
-        }
-        Ok(self.saga_keys.may_have(key)
-            && is_former_saga(journal, &saga, context).await.map_err(in_doubt)?)
-    }
 }
 
 /// True if the sender of the call with `context` has begun `saga`, which has the name of its former owner.

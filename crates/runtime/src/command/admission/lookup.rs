@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use catga_engine::{IdempotencyKey, Lookup};
 use catga_journal::RecordedOutcome;
-use catga_vocabulary::{Fault, MessageId, Offset, Outcome};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Offset, Outcome, StreamName};
 
-use super::call_context::owner_and_command;
+use super::call_context::{idempotency_key, owner_and_command, scoped_key};
+use super::former_keys::{check_sender_known, is_former, is_former_saga};
 use super::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
 use super::payload_hashes::{Comparison, SAGA_DIGEST};
 use super::saga_keys::used_before;
@@ -20,6 +22,7 @@ use super::{Admission, AdmittedCommand, PayloadHashes, Rehash, Rehashed};
 use crate::command::faults::{
     ambiguous_payload, expired, in_doubt, keys_exhausted, mismatch, ran_as_other_command,
 };
+use crate::command::jobs::ids::saga_stream;
 
 /// The result of looking up a command that may be a retry.
 pub(crate) enum CommandLookup {
@@ -173,4 +176,112 @@ impl Admission {
         let definite = comparisons.find(|comparison| *comparison != Comparison::Unknown);
         Ok(definite.unwrap_or(Comparison::Unknown))
     }
+
+    /// The key under which the call of the command `name` is recorded, or will be.
+    pub(super) async fn stored_key(
+        &self,
+        name: &str,
+        context: &Context,
+    ) -> Result<Option<IdempotencyKey>, Fault> {
+        if let Some(key) = &context.key
+            && let Some(owner) = context.former_owner_of_key()
+        {
+            // A node admits calls only after it has applied its own session, which follows all such effects.
+            let former = scoped_key(Some(owner), name, key.to_string());
+            if self.is_recorded_for(&former, saga_stream(name, key, Some(owner)), context).await? {
+                check_sender_known(context)?;
+                return Ok(Some(former));
+            }
+        }
+        Ok(idempotency_key(name, context))
+    }
+
+    async fn is_recorded_for(
+        &self,
+        key: &IdempotencyKey,
+        saga: StreamName,
+        context: &Context,
+    ) -> Result<bool, Fault> {
+        let journal = &*self.node.journal;
+        // If a read fails, this call may be the recorded one.
+        let in_doubt = |fault: Fault| fault.with_outcome(Outcome::Unknown);
+        if let Some((offset, _)) =
+            journal.recorded(MessageId::default(), Some(key)).await.map_err(in_doubt)?
+        {
+            if !is_former(journal, offset).await.map_err(in_doubt)? {
+                return Ok(false);
+            }
+            let outcome = self.node.outcome(offset).await?;
+            return Ok(
+                context.is_former_sender(outcome.principal.as_deref(), outcome.tenant.as_deref())
+            );
+        }
+        Ok(self.saga_keys.may_have(key)
+            && is_former_saga(journal, &saga, context).await.map_err(in_doubt)?)
+    }
+
+    /// The answer that this journal has recorded for the key or the id in `context`. `None` means that the command has
+    /// not run here, and may be sent to the other application. `version` is the command's version in this build.
+    ///
+    /// # Errors
+    /// When the key or id was used here but its answer cannot be returned, or the journal cannot be read.
+    pub(crate) async fn answer_before_move(
+        &self,
+        name: &str,
+        version: u32,
+        hashes: PayloadHashes,
+        rehash: Rehash<'_>,
+        context: &Context,
+    ) -> Result<Option<StepResult>, Fault> {
+        let journal = &*self.node.journal;
+        let key = self.stored_key(name, context).await?;
+        let id = context.message_id;
+        if key.is_none() && id.is_none() {
+            return Ok(None);
+        }
+
+        // Fail if the key has begun a saga here: the command has then run, but this lookup cannot return a saga's
+        // answer.
+        if let Some(key) = &key
+            && self.saga_keys.may_have(key)
+        {
+            self.saga_keys.admit_tx(journal, key).await.map_err(|fault| match fault.code() {
+                FaultCode::WrongState => answer_unavailable(name),
+                _ => fault,
+            })?;
+        }
+
+        let id = id.unwrap_or_default();
+        let Some((offset, digest)) = journal.recorded(id, key.as_ref()).await? else {
+            return Ok(None);
+        };
+        let outcome = self.node.outcome(offset).await?;
+
+        // The recorded answer fits only the same payload, in the same version of the command.
+        // In the scope of another command, the hashes of `rehash` might match a payload of that command.
+        let rehash: Rehash<'_> =
+            if context.request.key_scope.is_some() { &|_shapes| Vec::new() } else { rehash };
+        let hashes = self.hashes_of_call(name, hashes, context);
+        let compared = self.compare(id, key.as_ref(), hashes, digest, rehash).await?;
+        let has_other_version = outcome.version.is_some_and(|recorded| recorded.handler != version);
+        if compared != Comparison::Same || has_other_version {
+            return Err(answer_unavailable(name));
+        }
+
+        let answer = if outcome.refused {
+            StepResult::Rejection(outcome.rejection())
+        } else {
+            StepResult::Reply(outcome.payload)
+        };
+        Ok(Some(answer))
+    }
+}
+
+/// The fault for a command that has run here before the move, and whose answer cannot be returned.
+fn answer_unavailable(command: &str) -> Fault {
+    let message = format!(
+        "`{command}` has run with this key or id before it moved to another application, and its answer is not available \
+         here; check the state before you use a new key"
+    );
+    Fault::new(FaultCode::WrongState, message).with_outcome(Outcome::Unknown)
 }

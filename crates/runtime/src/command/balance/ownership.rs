@@ -9,12 +9,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_journal::{Leadership, Role, Watermark};
+use catga_journal::{Leadership, Role};
 use catga_vocabulary::NodeName;
 
 use super::Announcement;
 use super::announcement::contains;
-use crate::command::balance::Balancer;
 
 /// Work that runs on only one node of a cluster.
 #[derive(Clone, Copy, Debug)]
@@ -130,37 +129,6 @@ pub(super) fn saga_owner<'a>(
         (announcement.sagas.len(), is_leader, Reverse(*name))
     });
     owner.map(|(name, _)| name)
-}
-
-impl Balancer {
-    /// True if this node owns `workload`. The result holds until
-    /// [`ownership_changes`](Self::ownership_changes) advances.
-    pub(crate) fn owns(&self, workload: Workload<'_>) -> bool {
-        match &self.balance {
-            Some(balance) => balance.directory.owns(workload),
-            None => self.node.runs_here(),
-        }
-    }
-
-    /// Counts the changes of the workloads that this node [`owns`](Self::owns).
-    pub(crate) fn ownership_changes(&self) -> &Watermark {
-        match &self.balance {
-            Some(balance) => &balance.directory.ownership_changes,
-            None => self.node.journal.leadership_changes(),
-        }
-    }
-
-    /// A number that stays the same while this node keeps the same workloads, so that the scheduler can notice a
-    /// change. `None` if this node owns no jobs, schedules or sagas.
-    pub(crate) fn scheduler_epoch(&self) -> Option<u64> {
-        match &self.balance {
-            Some(balance) => {
-                let changes = balance.directory.ownership_changes.get();
-                balance.directory.owns_scheduled_work().then_some(changes.0)
-            }
-            None => self.node.runs_here().then(|| self.node.journal.term()),
-        }
-    }
 }
 
 #[cfg(test)]

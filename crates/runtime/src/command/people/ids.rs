@@ -6,14 +6,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catga_journal::Filter;
 use catga_vocabulary::{
-    Fault, StreamName, is_of_blind_index, owned_name, person_needs_tenant, person_record,
+    Fault, Offset, StreamName, is_of_blind_index, owned_name, person_needs_tenant, person_record,
     split_owner,
 };
 
 use super::keys::RecordedPerson;
+use super::shared::{SharedPeople, people_in};
+use crate::base::race::yield_now;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::streams::Streams;
+
+/// The number of events in one read.
+const PAGE: usize = 512;
 
 impl Streams {
     /// The stored id of the person whom a transaction of `tenant` calls `id`.
@@ -132,5 +138,39 @@ impl Streams {
 
     fn people_have_tenants(&self) -> bool {
         self.node.has_tenants() && !self.people.ids_are_global
+    }
+
+    /// Those of the people with these stored `ids` whose data is in the events of several tenants. It reads the history
+    /// since the first of them was added.
+    pub(crate) async fn shared_people(&self, ids: &[&str]) -> Result<SharedPeople, Fault> {
+        let journal = &*self.node.journal;
+        let end = journal.applied().get();
+        let mut after = end;
+        let mut people = SharedPeople::new();
+        for id in ids {
+            let stream = person_record(id);
+            let page = journal.stream_page(&stream, Offset::ZERO, 1).await?;
+            let Some(added) = page.events.first() else { continue };
+            after = after.min(added.meta.position.offset);
+            let owner = self.tenants.owner(&stream).await?.flatten();
+            people.insert((*id).to_owned(), owner.into_iter().collect());
+        }
+
+        while after < end {
+            yield_now().await;
+            let page = journal.page(after, &Filter::All, PAGE).await?;
+            for event in &page.events {
+                let ids: Vec<String> = people_in(&event.payload).collect();
+                for id in ids {
+                    if let Some(tenants) = people.get_mut(&id) {
+                        let event = self.tenants.with_owner(event).await?;
+                        tenants.extend(event.meta.tenant.clone());
+                    }
+                }
+            }
+            after = page.upto;
+        }
+        people.retain(|_, tenants| tenants.len() > 1);
+        Ok(people)
     }
 }

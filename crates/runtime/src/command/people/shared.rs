@@ -5,53 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catga_journal::Filter;
-use catga_vocabulary::{Fault, FaultCode, Offset, person_record};
-
-use crate::base::race::yield_now;
-use crate::command::streams::Streams;
-
-/// The number of events in one read.
-const PAGE: usize = 512;
+use catga_vocabulary::{Fault, FaultCode, person_record};
 
 /// For each shared person, the tenants that have its data.
 pub(crate) type SharedPeople = BTreeMap<String, BTreeSet<Arc<str>>>;
-
-impl Streams {
-    /// Those of the people with these stored `ids` whose data is in the events of several tenants. It reads the history
-    /// since the first of them was added.
-    pub(crate) async fn shared_people(&self, ids: &[&str]) -> Result<SharedPeople, Fault> {
-        let journal = &*self.node.journal;
-        let end = journal.applied().get();
-        let mut after = end;
-        let mut people = SharedPeople::new();
-        for id in ids {
-            let stream = person_record(id);
-            let page = journal.stream_page(&stream, Offset::ZERO, 1).await?;
-            let Some(added) = page.events.first() else { continue };
-            after = after.min(added.meta.position.offset);
-            let owner = self.tenants.owner(&stream).await?.flatten();
-            people.insert((*id).to_owned(), owner.into_iter().collect());
-        }
-
-        while after < end {
-            yield_now().await;
-            let page = journal.page(after, &Filter::All, PAGE).await?;
-            for event in &page.events {
-                let ids: Vec<String> = people_in(&event.payload).collect();
-                for id in ids {
-                    if let Some(tenants) = people.get_mut(&id) {
-                        let event = self.tenants.with_owner(event).await?;
-                        tenants.extend(event.meta.tenant.clone());
-                    }
-                }
-            }
-            after = page.upto;
-        }
-        people.retain(|_, tenants| tenants.len() > 1);
-        Ok(people)
-    }
-}
 
 /// The refusal to erase the shared person `id` for one tenant.
 pub(crate) fn shared_person(id: &str) -> Fault {
@@ -64,7 +21,7 @@ pub(crate) fn shared_person(id: &str) -> Fault {
 }
 
 /// The people of whom `payload` has a `Personal`. It is not decoded, since this release may no longer know its type.
-fn people_in(payload: &[u8]) -> impl Iterator<Item = String> {
+pub(super) fn people_in(payload: &[u8]) -> impl Iterator<Item = String> {
     let after = move |field: &'static [u8]| {
         memchr::memmem::find_iter(payload, field).map(move |at| &payload[at + field.len()..])
     };
