@@ -17,23 +17,18 @@
 //! 8. [`inbox_versions`] tells an inbox that a message without a version may be for another release.
 
 mod added_tags;
-mod adoption;
 mod comparison;
 mod declarations;
 mod differences;
 mod dropped_fields;
-mod former_rule;
-mod inbox_versions;
+#[cfg(test)]
+mod fuzz;
 mod moves;
 mod reading;
 mod recording;
 mod seen;
 mod stored;
-mod unread;
 mod used_types;
-
-#[cfg(test)]
-mod fuzz;
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,23 +36,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use catga_engine::RecordWrite;
-use catga_journal::{Journal, RecordWatch};
-use catga_vocabulary::{EventShape, Fault, Offset, Schema, StreamName};
+use catga_journal::{Filter, Journal, RecordWatch};
+use catga_vocabulary::{
+    Condition, EventMeta, EventShape, Fault, NewEvent, Offset, Position, RecordedEvent, Schema,
+    StreamName, Tag, Timestamp, key_text,
+};
 use parking_lot::Mutex;
 
 pub(crate) use self::added_tags::add_tags_to_recorded;
-pub(crate) use self::adoption::record_release;
+use self::added_tags::{has_all_tags, missing_tags, tag_name};
 pub use self::comparison::Refusal;
+use self::comparison::{reads, skipped_past};
 pub(crate) use self::declarations::{AnswerTypes, Declarations, Declared};
-pub(crate) use self::inbox_versions::InboxVersion;
 pub(crate) use self::moves::Moves;
+pub(crate) use self::reading::InboxVersion;
+use self::reading::Unread;
 use self::recording::Pending;
+pub(crate) use self::recording::record_release;
 use self::seen::Seen;
 pub use self::stored::{EntryKind, StoredCatalog, StoredEntry, StoredRelease};
 use self::stored::{HEAD, KnownRecords};
-use self::unread::Unread;
 use self::used_types::UsedTypes;
 use crate::StartFault;
+
+const PAGE: usize = 1000;
 
 /// A node's copy of the catalog, and what follows from it for the types of this release.
 pub(crate) struct JournalCatalog {
@@ -210,4 +212,135 @@ impl JournalCatalog {
         state.head = state.head.max(head);
         Ok(())
     }
+
+    /// Refuses each type of the program that would skip such events.
+    async fn refusals_by_former_rule(&self) -> Result<Vec<Refusal>, Fault> {
+        let end = self.journal.applied().get();
+        let mut refusals = Vec::new();
+        for event in self.declarations.certain_events() {
+            let [own] = event.categories else { continue };
+            if event.version > 1 || event.names.iter().any(|name| *name != event.name) {
+                for (name, category) in self.skipped_by(event, end).await? {
+                    refusals.push(skipped_past(event, own, &name, &category));
+                }
+            }
+        }
+        if refusals.is_empty() {
+            self.searched_upto.fetch_max(end.0, Ordering::AcqRel);
+        }
+        Ok(refusals)
+    }
+
+    /// The names and categories of the events up to `end` that the type `event` no longer reads.
+    async fn skipped_by(
+        &self,
+        event: &EventShape,
+        end: Offset,
+    ) -> Result<BTreeSet<(String, String)>, Fault> {
+        let filter = Filter::Names(event.names);
+        let mut after = Offset(self.searched_upto.load(Ordering::Acquire));
+        let mut skipped = BTreeSet::new();
+        while after < end {
+            let page = self.journal.page(after, &filter, PAGE).await?;
+            for recorded in page.events.iter().filter(|recorded| is_skipped(event, recorded)) {
+                let category = key_text(recorded.meta.stream.category());
+                if !self.declarations.is_retired(&recorded.name, &category)
+                    && !self.is_of_namesake(event, recorded)
+                {
+                    skipped.insert((String::from(&*recorded.name), category.into_owned()));
+                }
+            }
+            if page.upto <= after {
+                break;
+            }
+            after = page.upto;
+        }
+        Ok(skipped)
+    }
+
+    /// True if `event` is only linked, and `recorded` is the event of another aggregate that has the same name.
+    fn is_of_namesake(&self, event: &EventShape, recorded: &RecordedEvent) -> bool {
+        let declarations = &self.declarations;
+        *recorded.name == *event.name
+            && declarations.named.events.iter().all(|named| named.id != event.id)
+            && declarations.events().any(|other| (other.is)(recorded))
+    }
+
+    /// Adds to each of `events`, which a peer has made, the tags that this release would have given it.
+    pub(crate) fn add_tags(&self, events: &mut [NewEvent]) {
+        for event in events {
+            for shape in self.declarations.tagged.get(&*event.name).into_iter().flatten() {
+                if has_all_tags(shape, &event.tags) {
+                    continue;
+                }
+                // Only a recorded event can be decoded, so this one gets a made-up position and time.
+                let recorded = RecordedEvent {
+                    name: (*event.name).into(),
+                    schema: event.schema,
+                    payload: event.payload.clone(),
+                    tags: event.tags.as_slice().into(),
+                    meta: EventMeta::new(
+                        Position::default(),
+                        event.stream.clone(),
+                        0,
+                        Timestamp::default(),
+                    ),
+                };
+                event.tags.extend(missing_tags(shape, &recorded));
+            }
+        }
+    }
+
+    /// The types that have one of `tags`, and stored events without it. They are `selected`, or of the program.
+    pub(crate) async fn untagged_types(
+        &self,
+        tags: &[Tag],
+        selected: Vec<EventShape>,
+    ) -> Result<Vec<EventShape>, Fault> {
+        self.refresh().await?;
+        Ok(tags.iter().flat_map(|tag| self.types_without(tag, &selected)).collect())
+    }
+
+    /// Adds for each tag in `conditions` the condition that no event has come that may lack the tag.
+    pub(crate) fn widen_tag_conditions(&self, conditions: &mut Vec<Condition>) {
+        let mut added = Vec::new();
+        for condition in conditions.iter() {
+            let Condition::TagQuiet { tag, after } = condition else { continue };
+            let types = self.types_without(tag, &[]);
+            let names: BTreeSet<&str> =
+                types.iter().flat_map(|event| event.names).copied().collect();
+            if !names.is_empty() {
+                let names = names.into_iter().map(Arc::from).collect();
+                added.push(Condition::EventsQuiet {
+                    view: tag_name(tag).into(),
+                    names,
+                    after: *after,
+                });
+            }
+        }
+        conditions.append(&mut added);
+    }
+
+    /// Reads new entries, so that [`widen_tag_conditions`](Self::widen_tag_conditions) knows them.
+    pub(crate) async fn catch_up(&self) -> Result<(), Fault> {
+        if self.is_stale() { Box::pin(self.refresh()).await } else { Ok(()) }
+    }
+
+    fn types_without(&self, tag: &Tag, selected: &[EventShape]) -> Vec<EventShape> {
+        let name = tag_name(tag);
+        let stored = Arc::clone(&self.state.lock().stored);
+        let is_lacking = |event: &&EventShape| {
+            event.tags.contains(&name)
+                && stored.events().any(|entry| {
+                    reads(event, entry) && !entry.tags.iter().any(|stored| stored == name)
+                })
+        };
+        let types = selected.iter().chain(self.declarations.tagged.values().flatten());
+        types.filter(is_lacking).copied().collect()
+    }
+}
+
+fn is_skipped(event: &EventShape, recorded: &RecordedEvent) -> bool {
+    let is_former = recorded.schema < event.version || *recorded.name != *event.name;
+    is_former && (event.has_name)(recorded) && !recorded.is_in(event.categories)
 }

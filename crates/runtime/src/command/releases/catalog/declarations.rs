@@ -8,13 +8,13 @@ use std::sync::{Arc, LazyLock};
 
 use catga_vocabulary::{
     Aggregate, DomainError, Event, EventShape, EventVisitor, Format, LinkedAggregate,
-    RejectionKind, Request, Schema, StreamEvent, StreamPlace, linked_aggregates, linked_events,
-    payload_hash,
+    RecordedEvent, RejectionKind, Request, Schema, StreamEvent, StreamPlace, linked_aggregates,
+    linked_events, payload_hash,
 };
 
 use super::stored::{StoredEntry, StoredRelease, event_hash};
 use super::used_types::UsedTypes;
-use super::{InboxVersion, Refusal};
+use super::{Declarations, InboxVersion, Refusal};
 use crate::StartFault;
 
 /// Collects the event types that the builder names.
@@ -203,6 +203,25 @@ impl Declarations {
     /// True if the program says that it no longer reads the events called `event` in the streams `category`.
     pub(crate) fn is_retired(&self, event: &str, category: &str) -> bool {
         self.retired_events.contains(event) || self.retired_aggregates.contains(category)
+    }
+
+    /// The entry for `recorded`, whose writer is not known, with the shape in which the type `event` reads it.
+    pub(super) fn entry_of_recorded(
+        &self,
+        event: &EventShape,
+        recorded: &RecordedEvent,
+    ) -> Option<StoredEntry> {
+        let schema = event.schema_of(recorded)?;
+        let mut entry = StoredEntry::of_event(event, &schema);
+        entry.version = recorded.schema;
+        if !event.categories.is_empty() {
+            let category =
+                event.categories.iter().find(|category| recorded.is_in(&[**category]))?;
+            entry.category = (*category).to_owned();
+        }
+        entry.tags.retain(|name| super::added_tags::has_tag(&recorded.tags, name));
+        entry.is_folded = self.linked.is_folded(&entry.name, &entry.category);
+        Some(entry)
     }
 }
 

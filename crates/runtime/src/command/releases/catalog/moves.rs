@@ -4,9 +4,7 @@
 //! events although `wallet/17` has some. The start refuses such a release, unless it declares `past_stream` or is a
 //! rollback. In these cases a reader looks into the stream of the same key in each other category.
 
-use std::any::TypeId;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use catga_vocabulary::{EventShape, Fault, FaultCode, Offset, StreamName};
 
@@ -26,44 +24,6 @@ pub(crate) struct Moves {
 }
 
 impl JournalCatalog {
-    /// Call this before a reader of the aggregate or event type `id` reads a stream. `types` are its events. Returns
-    /// what [`check_moves`](Self::check_moves) must look at.
-    ///
-    /// # Errors
-    /// When the node has other types for the same names.
-    pub(crate) async fn admit_reader(
-        &self,
-        id: TypeId,
-        types: impl FnOnce() -> Vec<EventShape>,
-    ) -> Result<Option<Arc<Moves>>, Fault> {
-        if self.is_stale() {
-            Box::pin(self.refresh()).await?;
-        }
-        let known = self.state.lock().moves.get(&id).cloned();
-        known.map_or_else(|| self.admit_new_reader(id, types()), Ok)
-    }
-
-    #[cold]
-    fn admit_new_reader(
-        &self,
-        id: TypeId,
-        types: Vec<EventShape>,
-    ) -> Result<Option<Arc<Moves>>, Fault> {
-        let state = &mut *self.state.lock();
-        let mut moves = Moves { places: BTreeSet::new(), changed_key: None };
-        for event in types {
-            state.used.add_stream(&event).map_err(|refusal| refusal.to_fault())?;
-            let event = self.declarations.linked.completed(event);
-            self.use_event(state, event)?;
-            self.add_moves(state, &event, &mut moves);
-        }
-
-        let has_moves = !moves.places.is_empty() || moves.changed_key.is_some();
-        let moves = has_moves.then(|| Arc::new(moves));
-        state.moves.insert(id, moves.clone());
-        Ok(moves)
-    }
-
     fn add_moves(&self, state: &State, event: &EventShape, moves: &mut Moves) {
         let Some((current, past)) = event.categories.split_first() else { return };
         let mut categories: BTreeSet<&str> = past.iter().copied().collect();

@@ -4,19 +4,46 @@
 //! type is compared with the entries of its names at its first use, and when the catalog grows. If all of them fit, no
 //! payload is looked at. Otherwise the type is a *misfit*, and a reader fails at the first value that it would drop.
 
+use std::any::TypeId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::{
     Difference, DifferenceKind, EventShape, Fault, FaultCode, Offset, Outcome, RecordedEvent,
+    UnreadFields,
 };
 use futures_util::FutureExt;
+use serde::{Deserialize, Serialize};
 
-use super::comparison::has_name;
+use super::comparison::{changed_key, has_name};
 use super::dropped_fields::answer_differences;
+use super::moves::Moves;
 use super::stored::{EntryKind, StoredEntry};
 use super::{JournalCatalog, State};
+
+/// What the types of this release would drop.
+#[derive(Default)]
+pub(super) struct Unread {
+    /// So many entries of the catalog are compared.
+    compared: usize,
+    events: BTreeSet<String>,
+    paths: BTreeSet<String>,
+    /// A copy of `paths` that is cheap to clone.
+    fields: UnreadFields,
+}
+
+/// A command above version 1 that an inbox of a release decodes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct InboxVersion {
+    pub(crate) inbox: String,
+    pub(crate) command: String,
+    pub(crate) version: u32,
+    /// The version that the program has declared for the messages that name none.
+    pub(crate) assumed: Option<u32>,
+}
 
 impl JournalCatalog {
     /// Notes that the node reads or records events of the type `event`.
@@ -160,6 +187,113 @@ impl JournalCatalog {
              node of that release"
         );
         Err(Fault::new(FaultCode::UpgradePending, message).with_outcome(Outcome::Unknown))
+    }
+
+    /// Marks those of `events` at which [`RecordedEvent::decode`] must look for a value that its type would drop.
+    pub(crate) async fn mark_unread(&self, events: &mut [RecordedEvent]) -> Result<(), Fault> {
+        let Some(last) = events.iter().map(|event| event.meta.position.offset).max() else {
+            return Ok(());
+        };
+        if self.may_lack_entries(last) {
+            Box::pin(self.refresh_upto(last)).await?;
+        }
+        self.with_unread(|unread| {
+            for event in events {
+                event.meta.may_be_unread = unread.events.contains(&*event.name);
+            }
+        });
+        Ok(())
+    }
+
+    /// The fields that a decryption must not drop.
+    pub(crate) async fn unread_fields(&self) -> Result<UnreadFields, Fault> {
+        if self.is_stale() {
+            Box::pin(self.refresh()).await?;
+        }
+        Ok(self.with_unread(|unread| unread.fields.clone()))
+    }
+
+    fn with_unread<R>(&self, read: impl FnOnce(&Unread) -> R) -> R {
+        let state = &mut *self.state.lock();
+        let unread = &mut state.unread;
+        let known_paths = unread.paths.len();
+        for entry in &state.stored.entries[unread.compared..] {
+            let types =
+                self.declarations.named.events.iter().chain(&self.declarations.linked.events);
+            for difference in types.flat_map(|event| misread_by(event, entry)) {
+                unread.events.insert(entry.name.clone());
+                if difference.kind != DifferenceKind::FieldRequired {
+                    unread.paths.insert(difference.path);
+                }
+            }
+        }
+        unread.compared = state.stored.entries.len();
+        if unread.paths.len() > known_paths {
+            unread.fields = UnreadFields::new(unread.paths.iter().cloned().collect());
+        }
+        read(unread)
+    }
+
+    /// A version other than `own` that a message of `command` in `inbox` may have, if the message names none.
+    pub(crate) fn other_version(&self, inbox: &str, command: &str, own: u32) -> Option<u32> {
+        if self.is_stale() {
+            // A journal with a local replica reads its records at once. After an error, the next message tries again.
+            let _ = self.refresh().now_or_never();
+        }
+        let state = self.state.lock();
+        let mut listed = state.stored.releases.iter().rev().flat_map(|release| &release.inboxes);
+        let last_other = listed
+            .find(|other| other.inbox == inbox && other.command == command && other.version != own);
+        if let Some(other) = last_other {
+            return (other.assumed != Some(own)).then_some(other.version);
+        }
+        if own == 1 {
+            return None;
+        }
+
+        // No release lists version 1, but its answers have entries.
+        let entries = state.stored.entries.iter();
+        let answers =
+            entries.filter(|entry| entry.kind != EntryKind::Event && entry.name == command);
+        answers.map(|entry| entry.version).find(|version| *version < own)
+    }
+
+    /// Call this before a reader of the aggregate or event type `id` reads a stream. `types` are its events. Returns
+    /// what [`check_moves`](Self::check_moves) must look at.
+    ///
+    /// # Errors
+    /// When the node has other types for the same names.
+    pub(crate) async fn admit_reader(
+        &self,
+        id: TypeId,
+        types: impl FnOnce() -> Vec<EventShape>,
+    ) -> Result<Option<Arc<Moves>>, Fault> {
+        if self.is_stale() {
+            Box::pin(self.refresh()).await?;
+        }
+        let known = self.state.lock().moves.get(&id).cloned();
+        known.map_or_else(|| self.admit_new_reader(id, types()), Ok)
+    }
+
+    #[cold]
+    fn admit_new_reader(
+        &self,
+        id: TypeId,
+        types: Vec<EventShape>,
+    ) -> Result<Option<Arc<Moves>>, Fault> {
+        let state = &mut *self.state.lock();
+        let mut moves = Moves { places: BTreeSet::new(), changed_key: None };
+        for event in types {
+            state.used.add_stream(&event).map_err(|refusal| refusal.to_fault())?;
+            let event = self.declarations.linked.completed(event);
+            self.use_event(state, event)?;
+            self.add_moves(state, &event, &mut moves);
+        }
+
+        let has_moves = !moves.places.is_empty() || moves.changed_key.is_some();
+        let moves = has_moves.then(|| Arc::new(moves));
+        state.moves.insert(id, moves.clone());
+        Ok(moves)
     }
 }
 
