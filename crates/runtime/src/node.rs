@@ -1,6 +1,6 @@
 //! [`Node`], the type through which a program uses the runtime. A node owns all features, such as commands, views and
-//! jobs, and passes each call to the feature that handles it. This file has the node's state and its most common
-//! methods.
+//! jobs, and passes each call to the feature that handles it. This file has the node's state, its most common
+//! methods, and those that its HTTP server calls.
 //!
 //! The life of a node:
 //! - [`builder`] collects the services of a program, and a [`backend`] opens the journal.
@@ -11,19 +11,17 @@
 //! What programs call:
 //! - [`call`] has the futures of `send`, `ask` and `append`. They reach a handler through [`dispatch`], or through
 //!   [`remote_dispatch`] if the handler is on other nodes.
-//! - [`features`] has the accessors of the history, jobs, leases, people and backups.
+//! - [`features`] has the accessors of the history, jobs, subscribers, leases, people and backups.
 //! - [`handle`] lets a service reach its own node.
 //! - [`cluster_view`] shows and changes the members of the cluster, and [`cluster_changes`] follows its leadership.
 //!
 //! What operators see and do:
 //! - [`health`] and [`metrics`] report the state of the node, and [`modules`] the state of each module of the program.
-//! - [`subscribers`] manages subscribers, and [`pauses`] pauses background work.
+//! - [`pauses`] pauses background work.
 //! - [`inventory`], [`performance`] and [`causation`] provide data for the dashboard.
 //! - [`unexported`] counts what an export of events leaves behind, and [`history_types`] serves the command `check`.
 //!
 //! What the HTTP server and the peers use:
-//! - [`serving`] passes the listener and the signal handler to the server.
-//! - [`current_views`] lets an authenticator read projections.
 //! - [`pass_records`] stores the dashboard's login passes, and [`route_keys`] checks the idempotency keys of routes.
 //! - [`peer_requests`] handles all requests of other nodes, among them the [`questions`] that need no leader.
 
@@ -215,7 +213,8 @@ pub(crate) struct Monitoring {
     pub(crate) checks: Checks,
 }
 
-/// What a node and its server pass to each other.
+/// What a node and its server pass to each other. A starting node may already need a listener for its peers and a
+/// handler for stop signals, so it keeps both until the server takes them over.
 pub(crate) struct Serving {
     /// The listener that has been open since the start. It closes with the node, unless a server has taken it over.
     listener: Option<Arc<dyn OpenListener>>,
@@ -474,6 +473,9 @@ impl Node {
     }
 
     /// Returns the output of a `run` whose reads of projections have seen each acknowledged write.
+    ///
+    /// `View::read` cannot wait, and a wait before each run would cost a round trip to the leader. So `run` runs first.
+    /// Only if it has read a projection does the node catch up, and repeat it if it may have missed a write.
     #[doc(hidden)]
     pub async fn with_current_views<F: Future>(
         &self,

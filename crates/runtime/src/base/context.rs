@@ -70,7 +70,6 @@ pub(crate) struct NodeContext {
     pub(crate) index_blocks: OnceLock<Arc<BlockCache>>,
     /// The findings (health warnings) that the node remembers.
     pub(crate) findings: FindingStore,
-    /// Detects events that lack a tag on which a handler relies.
     /// Wakes readers that wait for new events of one stream.
     pub(crate) followers: Followers,
     /// Prepares the texts of errors, which may quote personal data, for records and logs.

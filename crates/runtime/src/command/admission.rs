@@ -7,7 +7,6 @@
 //! Admitting a command:
 //!
 //! - [`admitted_command`] is the state that a command carries from its admission to its answer.
-//! - [`permits`] limits the commands in flight.
 //! - [`call_context`] derives the idempotency key and the metadata from the context of a call.
 //! - [`key_retention`] validates how long a caller wants its key to be remembered.
 //!
@@ -17,7 +16,7 @@
 //! - [`in_flight`] makes a retry wait while an earlier attempt runs.
 //! - [`payload_hashes`] tells a retry from a different command with the same id or key.
 //! - [`stored_shapes`] recognizes a retry that has new fields with their defaults.
-//! - [`saga_keys`] and [`moved_commands`] recognize a retry after a release has changed or moved the handler.
+//! - [`saga_keys`] recognizes a retry after a release has changed the kind of the handler.
 //! - [`former_keys`] finds a key that an earlier release has recorded under another owner.
 //! - [`work_keys`] defines the keys under which this application records the work items of other applications.
 //!
@@ -82,7 +81,8 @@ pub(crate) struct Admission {
     node: Arc<NodeContext>,
     ids: Arc<MessageIds>,
     secrets: Arc<Secrets>,
-    /// Limits the commands in flight to `limits.in_flight`. A large command takes several permits.
+    /// Limits the commands in flight to `limits.in_flight`. A large command takes several permits. A shutdown waits
+    /// for the commands by acquiring all permits.
     permits: Arc<Semaphore>,
     /// The running commands, by id or key. A retry that finds its command here waits for it to end.
     in_flight: Arc<InFlightCommands>,

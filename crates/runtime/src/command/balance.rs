@@ -4,11 +4,13 @@
 //! these announcements where each subscriber and each work item runs. `docs/internals/balanced.md` describes the path
 //! of a command.
 //!
+//! Twice a second, each balanced node exchanges announcements with every other member. A peer that does not respond is
+//! removed from the directory, and its workloads go to other nodes.
+//!
 //! 1. [`announcement`] lists what one node can run.
-//! 2. [`polling`] exchanges announcements with all members.
-//! 3. [`directory`] stores the announcements, and answers questions such as "which peer has this handler?".
-//! 4. [`ownership`] assigns each subscriber, schedule, job and saga to one node.
-//! 5. [`leader_head`] tracks the leader's applied offset and journal time on a follower.
+//! 2. [`directory`] stores the announcements, and answers questions such as "which peer has this handler?".
+//! 3. [`ownership`] assigns each subscriber, schedule, job and saga to one node.
+//! 4. [`leader_head`] tracks the leader's applied offset and journal time on a follower.
 
 mod announcement;
 mod directory;
@@ -27,11 +29,10 @@ pub(crate) use self::announcement::Announcement;
 pub(crate) use self::directory::Directory;
 pub(crate) use self::leader_head::LastHead;
 pub(crate) use self::ownership::Workload;
-use super::forward::{ForwardResponse, announce_request};
+use super::forward::{ForwardResponse, RequestBatcher, announce_request};
 use crate::PeerError;
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
-use crate::command::forward::RequestBatcher;
 use crate::command::jobs::JobCount;
 
 /// The pause between two rounds of exchanges.
@@ -65,9 +66,6 @@ pub(crate) struct Balancer {
     /// The estimated number of waiting jobs. The leader reports its estimate in each head, and followers adopt it.
     sends: Arc<JobCount>,
 }
-
-/// On drop, withdraws this node's announcement, and ends all waits for a change of ownership.
-struct WithdrawOnDrop<'a>(&'a Directory);
 
 impl Balancer {
     /// Creates the balancer. `own` is this node's announcement. The node is balanced only if `own` is `Some` and the
@@ -235,6 +233,9 @@ impl Balancer {
         unless(follow_leadership, poll).await;
     }
 }
+
+/// On drop, withdraws this node's announcement, and ends all waits for a change of ownership.
+struct WithdrawOnDrop<'a>(&'a Directory);
 
 impl Drop for WithdrawOnDrop<'_> {
     fn drop(&mut self) {

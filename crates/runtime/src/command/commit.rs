@@ -4,10 +4,12 @@
 //! [`Committer::propose`] proposes it, and [`Committer::wait_for_verdict`] waits. Nothing here knows the type of a
 //! message, since events and answers arrive encoded.
 //!
+//! The effect of a call without a `Tx`, such as a published event, is complete before it is proposed. So a follower
+//! sends the effect itself to the leader, and again if the leader changes. All copies have the id of the call, so the
+//! engine counts at most one.
+//!
 //! - [`writes`] has the events, records and conditions from which other modules build their effects.
-//! - [`append`] commits the effect of a call that has no `Tx`, such as a publication, from any node.
 //! - [`internal_effect`] commits an effect that has no caller, such as that of a subscriber.
-//! - [`chain`] commits several internal effects in order, without waiting for each verdict.
 
 mod internal_effect;
 mod writes;
@@ -23,14 +25,12 @@ use catga_vocabulary::{
 
 pub(crate) use self::internal_effect::InternalEffect;
 pub(crate) use self::writes::{JoinedWork, Writes, changed_meanwhile};
-use super::faults::invalid_effect;
-use super::forward::{Target, effect_request, is_retried_at_leader};
+use super::faults::{in_doubt, invalid_effect, too_late};
+use super::forward::{Forwarder, Target, effect_request, is_retried_at_leader};
 use crate::base::context::NodeContext;
 use crate::base::telemetry::Stage;
 use crate::command::admission::call_context::metadata;
 use crate::command::admission::{AdmittedCommand, key_retention_ms, without_content};
-use crate::command::faults::{in_doubt, too_late};
-use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
 use crate::command::read_models::Shields;
 use crate::command::releases::Releases;

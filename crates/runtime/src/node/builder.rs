@@ -4,16 +4,14 @@
 //! [`BuildStep`]. The start runs these steps in order on an [`Assembly`], which collects the handlers and all
 //! configuration errors. The journal is opened only if there is no such error.
 //!
-//! This file has the most common methods. The other methods that programs call:
-//! - [`features`] has those for tenants, backups, balanced nodes, schedules and singletons.
-//! - [`bridges`] connects the node to brokers, [`applications`] to other applications, and [`shards`] to shards.
-//! - [`module`] groups services under a name.
+//! This file has the most common methods, and [`features`] those of the optional features.
 //!
 //! What happens at the start:
 //! - [`start`] runs the steps and opens the journal, unless [`help`] finds an argument such as `--help`.
-//! - [`check`] tries the start on a copy of the data instead, if the command `check` asks for that.
 //! - [`overrides`] applies the configuration, which may replace the backend through [`any_backend`].
 //! - [`assembly`] collects what the steps add, and [`wiring`] gives each service its dependencies.
+//! - [`applications`] adds the imports and exports, [`shards`] the routing to shards, and [`module`] a named group of
+//!   services.
 
 mod any_backend;
 mod applications;

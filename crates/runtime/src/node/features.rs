@@ -1,5 +1,5 @@
-//! The methods of [`Node`] that lead to its features: the history, jobs, leases, other applications, personal data and
-//! backups.
+//! The methods of [`Node`] that lead to its features: the history, jobs, subscribers, dead letters, leases, other
+//! applications, personal data and backups.
 //!
 //! The logic is in the folder of each feature. Most methods here only return the handle of a feature, as
 //! [`Node::sagas`] returns [`Sagas`].

@@ -3,16 +3,15 @@
 //!
 //! | stage | what it does | after a failure |
 //! |---|---|---|
-//! | [`restore`] | first refuses a journal that does not continue its backups | the journal is closed |
-//! | [`open`] | opens the tables, and this node's session in the journal | the journal is closed |
-//! | [`restore`] | checks that this program may use the journal, and completes a restore | the journal is closed |
-//! | [`losses`] | holds the journal if its server or the database of an inbox has gone back | the journal is closed |
-//! | [`resume`] | loads the stored views and cursors | the journal is closed |
-//! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the work items | the node shuts down |
+//! | `compare_with_backups` | refuses a journal that does not continue its backups | the journal is closed |
+//! | `open` | compares the release with the catalog, and opens the tables and this node's session | the journal is closed |
+//! | `restore` | checks that this program may use the journal, and completes a restore | the journal is closed |
+//! | `notice_losses` | holds the journal if its server or the database of an inbox has gone back | the journal is closed |
+//! | `resume` | loads the stored views and cursors | the journal is closed |
+//! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the scheduled work | the node shuts down |
 //!
 //! [`assemble`] makes the `Node` at the beginning of the launch. [`standing_down`] keeps a node from leading while it
-//! waits for its views, and [`balancing`] has the checks of balanced nodes. [`trial`] runs the stages before the launch
-//! on a copy of the data.
+//! waits for its views. [`trial`] runs the stages before the launch on a copy of the data.
 
 mod assemble;
 mod launch;
@@ -144,13 +143,27 @@ impl Starting {
         self.parts.journal.shutdown().await;
     }
 
-    /// Returns the node's [`Commands`], through which the later stages write to the journal.
+    /// Fails if the journal does not continue its backups. This precedes all writes, also those to the tables.
+    async fn compare_with_backups(&mut self) -> Result<Option<Comparison>, StartError> {
+        // A trial, or a test in memory, has nothing to do with the BACKUP_DIR of its shell.
+        let is_in_memory = self.parts.journal.guarantees().log == "memory";
+        if self.is_trial || (is_in_memory && !self.is_service && self.backups.is_none()) {
+            self.backup_gate = None;
+        }
+        let Some(gate) = &self.backup_gate else { return Ok(None) };
+        gate.admit(self.parts.data_dir.as_deref(), self.limits.start_wait)
+            .await
+            .map_err(journal_fault)
+    }
+
+    /// Returns the node's [`Commands`], through which the later stages write to the journal. Opening the
+    /// session also raises the engine version of a new or an old journal.
     async fn open(&mut self) -> Result<Arc<Commands>, StartError> {
         if let Some(command) = self.assembly.remote.first()
             && self.parts.peers.is_none()
             && !self.is_trial
         {
-            return Err(balancing::without_peers(command));
+            return Err(without_peers(command));
         }
 
         let journal = self.parts.journal.clone();
@@ -242,19 +255,9 @@ impl Starting {
         })
     }
 
-    /// Fails if the journal does not continue its backups. This precedes all writes, also those to the tables.
-    async fn compare_with_backups(&mut self) -> Result<Option<Comparison>, StartError> {
-        // A trial, or a test in memory, has nothing to do with the BACKUP_DIR of its shell.
-        let is_in_memory = self.parts.journal.guarantees().log == "memory";
-        if self.is_trial || (is_in_memory && !self.is_service && self.backups.is_none()) {
-            self.backup_gate = None;
-        }
-        let Some(gate) = &self.backup_gate else { return Ok(None) };
-        gate.admit(self.parts.data_dir.as_deref(), self.limits.start_wait)
-            .await
-            .map_err(journal_fault)
-    }
-
+    /// A backup still has the people who were erased after it was made, so this stage erases them again. Until then, no
+    /// peer may copy the journal. A restore therefore leaves a file in the data directory, the *restore point*. No other
+    /// node can join while that file exists, and this stage removes it.
     async fn restore(
         &mut self,
         commands: &Arc<Commands>,

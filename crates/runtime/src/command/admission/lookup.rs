@@ -177,7 +177,8 @@ impl Admission {
         Ok(definite.unwrap_or(Comparison::Unknown))
     }
 
-    /// The key under which the call of the command `name` is recorded, or will be.
+    /// The key under which the call of the command `name` is recorded, or will be. It may be one of the
+    /// [former keys](super::former_keys).
     pub(super) async fn stored_key(
         &self,
         name: &str,
@@ -223,6 +224,8 @@ impl Admission {
     /// The answer that this journal has recorded for the key or the id in `context`. `None` means that the command has
     /// not run here, and may be sent to the other application. `version` is the command's version in this build.
     ///
+    /// This serves a command whose handler has moved to that application, which knows neither the key nor the id.
+    ///
     /// # Errors
     /// When the key or id was used here but its answer cannot be returned, or the journal cannot be read.
     pub(crate) async fn answer_before_move(
@@ -246,7 +249,7 @@ impl Admission {
             && self.saga_keys.may_have(key)
         {
             self.saga_keys.admit_tx(journal, key).await.map_err(|fault| match fault.code() {
-                FaultCode::WrongState => answer_unavailable(name),
+                FaultCode::WrongState => ran_before_move(name),
                 _ => fault,
             })?;
         }
@@ -265,7 +268,7 @@ impl Admission {
         let compared = self.compare(id, key.as_ref(), hashes, digest, rehash).await?;
         let has_other_version = outcome.version.is_some_and(|recorded| recorded.handler != version);
         if compared != Comparison::Same || has_other_version {
-            return Err(answer_unavailable(name));
+            return Err(ran_before_move(name));
         }
 
         let answer = if outcome.refused {
@@ -278,7 +281,7 @@ impl Admission {
 }
 
 /// The fault for a command that has run here before the move, and whose answer cannot be returned.
-fn answer_unavailable(command: &str) -> Fault {
+fn ran_before_move(command: &str) -> Fault {
     let message = format!(
         "`{command}` has run with this key or id before it moved to another application, and its answer is not available \
          here; check the state before you use a new key"

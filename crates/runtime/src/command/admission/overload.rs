@@ -2,7 +2,7 @@
 //! database) is too far behind the journal. The caller gets the fault `overloaded`, with the time after which to try
 //! again.
 //!
-//! A command that passes these checks can still get the same fault. `wait_for_permit`, in `permits.rs`, returns it if
+//! A command that passes these checks can still get the same fault. `wait_for_permit` returns it if
 //! the command waits too long for room under `limits.in_flight`.
 //!
 //! The backlog never rejects commands that wait for an election, retries of a saga or of a command that the node

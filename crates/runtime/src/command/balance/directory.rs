@@ -2,7 +2,7 @@
 //! schedules and subscribers that a node can run.
 //!
 //! The directory answers which peer can run a command or a subscriber, and which workloads this node owns, that is,
-//! which subscribers and work items it runs for the whole cluster. `polling.rs` keeps the directory current.
+//! which subscribers and work items it runs for the whole cluster. The `Balancer` keeps the directory current.
 
 use std::collections::BTreeMap;
 use std::future::pending;

@@ -8,8 +8,8 @@ use catga_engine::{Directive, Effect, IdempotencyKey, InvalidEffect, RecordWrite
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::{Condition, Context, Fault, MessageId, NewEvent, Offset, Timestamp};
 
+use super::Committer;
 use super::writes::Writes;
-use super::{Committer, InternalEffect};
 use crate::command::admission::PayloadHashes;
 use crate::command::admission::call_context::metadata;
 use crate::command::faults::{in_doubt, invalid_effect};
@@ -154,7 +154,8 @@ impl Committer {
         effect
     }
 
-    /// Commits `effects` in order, on the leader. Returns false if one of them has conflicted.
+    /// Commits `effects` in order, on the leader. Returns false if one of them has conflicted. It proposes all
+    /// before it waits for a verdict, so that they share the syncs of the log.
     ///
     /// Each effect must have events. If the last event of one effect goes to stream S, the next effect counts only if
     /// that event is still the newest in S.

@@ -18,11 +18,7 @@
 //! "In doubt" means that an attempt may have been recorded, or may still be. A call that fails while in doubt reports
 //! the outcome `Unknown`. "Applied" and "failed" are the two cases of a [`Resolution`].
 //!
-//! This file holds the state of a call. The submodules add the steps:
-//!
-//! 1. [`target`] chooses the node for the next attempt.
-//! 2. [`send`] makes one attempt at a peer, and interprets the response.
-//! 3. [`balanced`] has the extra requests of balanced nodes, which run handlers even as followers.
+//! [`balanced`] has the extra requests of balanced nodes, which run handlers even as followers.
 
 mod balanced;
 

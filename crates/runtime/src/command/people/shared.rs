@@ -1,4 +1,4 @@
-//! Finds the people whom several tenants share, since an earlier release has stored them without a tenant.
+//! Helps to find the people whom several tenants share, since an earlier release has stored them without a tenant.
 //!
 //! Such a person has one key. So the erasure by one tenant would destroy the data of the others.
 

@@ -41,7 +41,8 @@ impl AllViews {
                         if let Some(name) = streams.get(stream) {
                             return Err(missed(&format!("the stream {stream}"), name));
                         }
-                    } else if let Some(event) = earlier.iter().find(|it| condition.is_broken_by(it))
+                    } else if let Some(event) =
+                        earlier.iter().find(|event| condition.is_broken_by(event))
                     {
                         return Err(missed("the history", &event.name));
                     }

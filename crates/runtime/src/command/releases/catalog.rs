@@ -9,12 +9,9 @@
 //! 2. [`declarations`] has what the program declares, and [`used_types`] the types that the node has met.
 //! 3. [`comparison`] compares the two at the start, and [`differences`] words its refusals. [`dropped_fields`] tells a
 //!    removed field of an answer from a renamed one.
-//! 4. [`recording`] adds the entries to the effects that need them, and [`adoption`] records the release.
-//! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream. [`unread`] serves the
-//!    readers whose type the node does not know.
+//! 4. [`recording`] adds the entries to the effects that need them, and records the release.
+//! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream.
 //! 6. [`added_tags`] serves the readers of a tag that earlier events lack.
-//! 7. [`former_rule`] refuses a release that would skip events which it has read before the journal had a catalog.
-//! 8. [`inbox_versions`] tells an inbox that a message without a version may be for another release.
 
 mod added_tags;
 mod comparison;
@@ -76,7 +73,7 @@ pub(crate) struct JournalCatalog {
     handled: AtomicU64,
     /// The copy has the entries of all effects up to this offset.
     complete_upto: AtomicU64,
-    /// [`former_rule`] has found nothing up to this offset.
+    /// `refusals_by_former_rule` has found nothing up to this offset.
     searched_upto: AtomicU64,
     /// The types of events and answers whose entries are recorded or pending.
     written: Seen,
@@ -213,7 +210,10 @@ impl JournalCatalog {
         Ok(())
     }
 
-    /// Refuses each type of the program that would skip such events.
+    /// Refuses each type of the program that would skip events which it has read before the journal had a catalog.
+    ///
+    /// Back then, a type read the events of its former names and versions in the streams of any aggregate. Now it needs
+    /// a `past_stream` for that.
     async fn refusals_by_former_rule(&self) -> Result<Vec<Refusal>, Fault> {
         let end = self.journal.applied().get();
         let mut refusals = Vec::new();
@@ -273,19 +273,7 @@ impl JournalCatalog {
                 if has_all_tags(shape, &event.tags) {
                     continue;
                 }
-                // Only a recorded event can be decoded, so this one gets a made-up position and time.
-                let recorded = RecordedEvent {
-                    name: (*event.name).into(),
-                    schema: event.schema,
-                    payload: event.payload.clone(),
-                    tags: event.tags.as_slice().into(),
-                    meta: EventMeta::new(
-                        Position::default(),
-                        event.stream.clone(),
-                        0,
-                        Timestamp::default(),
-                    ),
-                };
+                let recorded = as_recorded(event, 0);
                 event.tags.extend(missing_tags(shape, &recorded));
             }
         }
@@ -343,4 +331,20 @@ impl JournalCatalog {
 fn is_skipped(event: &EventShape, recorded: &RecordedEvent) -> bool {
     let is_former = recorded.schema < event.version || *recorded.name != *event.name;
     is_former && (event.has_name)(recorded) && !recorded.is_in(event.categories)
+}
+
+/// Gives `event` a made-up position and time, since only a recorded event can be decoded.
+fn as_recorded(event: &NewEvent, version: u64) -> RecordedEvent {
+    RecordedEvent {
+        name: (*event.name).into(),
+        schema: event.schema,
+        payload: event.payload.clone(),
+        tags: event.tags.as_slice().into(),
+        meta: EventMeta::new(
+            Position::default(),
+            event.stream.clone(),
+            version,
+            Timestamp::default(),
+        ),
+    }
 }

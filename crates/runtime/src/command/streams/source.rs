@@ -58,7 +58,7 @@ impl Source for Streams {
             self.node.copied.check_own(stream)?;
 
             if let Some(moves) = catalog.admit_reader(aggregate.id, aggregate.events).await? {
-                Box::pin(catalog.check_moves(&moves, stream, Offset::ZERO)).await?;
+                Box::pin(moves.check(&*self.node.journal, stream, Offset::ZERO)).await?;
             }
 
             if let Some(codec) = aggregate.snapshots

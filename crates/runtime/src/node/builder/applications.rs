@@ -6,9 +6,10 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_vocabulary::{Layer, Request, RequestVisitor};
+use catga_vocabulary::{DeclaredContract, Layer, Request, RequestVisitor};
 
 use super::assembly::Assembly;
+use super::shards::{add_sharded, check_export_to_shards};
 use crate::applications::copies::event_type::EventTypes;
 use crate::applications::{
     Callee, CheckedImport, ImportDispatch, ImportOptions, bad_import, is_command, start_tasks,
@@ -22,7 +23,7 @@ use crate::{Export, StartFault};
 const AN_IMPORT: &str = "an import";
 
 /// Visits the contract of one import, and gives each message a handler that calls the other application.
-pub(super) struct ImportedMessages<'a, E> {
+struct ImportedMessages<'a, E> {
     assembly: &'a mut Assembly,
     options: &'a ImportOptions,
     edge_layers: Arc<E>,
@@ -54,7 +55,7 @@ impl<E: Layer> RequestVisitor for ImportedMessages<'_, E> {
         match &options.shards {
             Some(shards) => {
                 let own_shard = None;
-                assembly.add_sharded::<M, E>(shards, own_shard, edge_layers);
+                add_sharded::<M, E>(assembly, shards, own_shard, edge_layers);
             }
             // The handler needs the link to the other application, which is created together with the scheduler. So
             // register it later, along with the sagas.
@@ -84,6 +85,24 @@ pub(super) fn dispatch_to<M: Request, E>(
 }
 
 impl Assembly {
+    /// Adds the import of the contract `C`, with a handler for each of its messages.
+    pub(super) fn add_imported<C: DeclaredContract, E: Layer>(
+        &mut self,
+        options: ImportOptions,
+        edge_layers: Arc<E>,
+    ) {
+        let mut messages = ImportedMessages {
+            assembly: self,
+            options: &options,
+            edge_layers,
+            descriptions: Vec::new(),
+        };
+        C::visit(&mut messages);
+        let descriptions = messages.descriptions;
+        let own_shard = None;
+        self.add_imports(options, &descriptions, own_shard);
+    }
+
     /// Checks `options`, and adds an import for each application that they name: one application, or several shards.
     ///
     /// If this node belongs to one of those shards, `own_shard` is that shard's number, and that shard gets no import.
@@ -168,7 +187,7 @@ impl Assembly {
             self.check_exported_events(export);
         }
 
-        self.check_export_to_shards(&exports);
+        check_export_to_shards(self, &exports);
         self.applications.set_exports(exports);
     }
 

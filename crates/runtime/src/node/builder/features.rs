@@ -1,5 +1,5 @@
-//! The methods of the [`Builder`] that turn on optional features: separate tenants, portable events, backups, balanced
-//! nodes, schedules and singletons. One more method serves the test kit.
+//! The methods of the [`Builder`] that turn on optional features, such as tenants, backups, schedules, bridges, imports,
+//! shards and modules, and those that declare what has changed since former releases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,19 +8,13 @@ use catga_vocabulary::{
     Aggregate, Command, DeclaredContract, IndexName, Layer, Stream, StreamEvent, StreamName,
 };
 
-use super::applications::ImportedMessages;
 use super::module::{Module, add_module};
-use super::shards::{
-    ShardMessages, apply_rule, bad_shards, check_local_work_is_declared, check_own_shard,
-};
+use super::shards::add_own_shard;
 use super::{Builder, Options};
-use crate::applications::shards::people::ShardPeople;
 use crate::applications::start_tasks;
-use crate::base::late::Late;
 use crate::leases::singleton::Singleton;
 use crate::maintenance::backups::BackupSchedule;
 use crate::maintenance::open_work::open_for;
-use crate::node::modules::ModuleParts;
 use crate::subscribers::Subscription;
 use crate::subscribers::bridges::TableIntake;
 use crate::subscribers::renames::declarations::{Renamed, RetiredSubscription};
@@ -316,18 +310,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.options.first_wrapped.get_or_insert("Builder::import");
         self.options.has_imports = true;
 
-        self.steps.push(Box::new(move |assembly| {
-            let mut messages = ImportedMessages {
-                assembly,
-                options: &options,
-                edge_layers,
-                descriptions: Vec::new(),
-            };
-            C::visit(&mut messages);
-            let descriptions = messages.descriptions;
-            let own_shard = None;
-            assembly.add_imports(options, &descriptions, own_shard);
-        }));
+        self.steps
+            .push(Box::new(move |assembly| assembly.add_imported::<C, E>(options, edge_layers)));
         self
     }
 
@@ -351,35 +335,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub fn shard<C: DeclaredContract>(mut self, number: usize, import: Import<C>) -> Self {
         let options = import.options;
         // This step wraps the handlers of the services, so it runs after all services are added.
-        self.options.late_steps.push(Box::new(move |assembly| {
-            let own = match check_own_shard(assembly, &options, number) {
-                Ok(own) => Arc::new(own),
-                Err(why) => {
-                    assembly.wiring.faults.push(bad_shards(options.name(), why));
-                    return;
-                }
-            };
-
-            let mut messages = ShardMessages { assembly, own: &own, descriptions: Vec::new() };
-            C::visit(&mut messages);
-            let descriptions = messages.descriptions;
-            check_local_work_is_declared(assembly, &own.shards, &descriptions);
-            assembly.add_imports(options, &descriptions, Some(number));
-
-            assembly.wiring.inventory.shard = Some(own.shards.applications()[number].clone());
-            assembly.applications.shard = Some(own.clone());
-            assembly.shard = Some(own.clone());
-
-            // Let the node fetch a person's encryption key from another shard. That needs the links to the shards, so
-            // it is set up later, once the work items and their links exist.
-            let shard = own.clone();
-            assembly.sagas.push(Box::new(move |_, scheduling, _| {
-                let people = ShardPeople(shard, Late::of(&scheduling.calls));
-                scheduling.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
-            }));
-
-            apply_rule(assembly, &own);
-        }));
+        self.options
+            .late_steps
+            .push(Box::new(move |assembly| add_own_shard::<C>(assembly, options, number)));
         self
     }
 
@@ -423,15 +381,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self.options.first_wrapped = self.options.first_wrapped.or(options.first_wrapped);
         self.options.has_layers |= options.has_layers;
 
-        // The subscribers and views of the module are those that the assembly gains while the module's steps run.
-        self.steps.push(Box::new(move |assembly| {
-            let before = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
-            for step in steps {
-                step(assembly);
-            }
-            let after = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
-            add_module(assembly, after.without(&before));
-        }));
+        self.steps.push(Box::new(move |assembly| add_module(assembly, name, steps)));
         self
     }
 }

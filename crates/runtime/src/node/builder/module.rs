@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use catga_vocabulary::{Command, Contract, Identity, Layer, Service, Stack, Subscriber};
 
-use super::Builder;
 use super::assembly::Assembly;
+use super::{BuildStep, Builder};
 use crate::node::modules::ModuleParts;
 use crate::{Memory, Schedule, StartFault, Wiring};
 
@@ -46,22 +46,29 @@ use crate::{Memory, Schedule, StartFault, Wiring};
 /// let builder = Catga::builder().module("banking", banking);
 /// ```
 #[must_use = "a module has only what its function returns"]
-pub struct Module<E = Identity, H = Identity>(Builder<Memory, E, H>);
+pub struct Module<E = Identity, H = Identity>(pub(super) Builder<Memory, E, H>);
 
-/// Adds a module to the assembly. Adds a fault if its name is blank or already taken.
-pub(super) fn add_module(assembly: &mut Assembly, parts: ModuleParts) {
+/// Runs the `steps` of the module `name`. Adds a fault if its name is blank or already taken.
+pub(super) fn add_module(assembly: &mut Assembly, name: &'static str, steps: Vec<BuildStep>) {
+    // The subscribers and views of the module are those that the assembly gains while its steps run.
+    let before = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
+    for step in steps {
+        step(assembly);
+    }
+    let after = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
+
     let mut add_fault = |why: &str| {
-        let value = format!("{:?}", parts.name);
+        let value = format!("{:?}", name);
         let why = why.to_owned();
         assembly.wiring.faults.push(StartFault::BadOption { option: "module", value, why });
     };
-    if parts.name.trim().is_empty() {
+    if name.trim().is_empty() {
         add_fault("a module needs a name");
-    } else if assembly.modules.iter().any(|module| module.name == parts.name) {
+    } else if assembly.modules.iter().any(|module| module.name == name) {
         add_fault("two modules have this name");
     }
 
-    assembly.modules.push(parts);
+    assembly.modules.push(after.without(&before));
 }
 
 impl<E: Layer, H: Layer> Module<E, H> {

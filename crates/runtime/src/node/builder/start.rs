@@ -3,6 +3,9 @@
 //! The builder's methods queue their work, such as constructing a service, as *steps*. A start applies the
 //! configuration and runs these steps. It fails with all errors found, or else opens the journal. [`Starting`] then
 //! starts the node on that journal.
+//!
+//! `catga check` tries a release on a copy of stored data. It runs the program with [`CHECK_VARIABLE`], and
+//! [`Builder::start`] then gives the builder to a [`Checker`], in place of starting a node.
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -14,7 +17,7 @@ use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
 use super::overrides::Overridable;
-use super::{AnyBackend, Builder, CHECK_VARIABLE, DEFAULT_NAME, Options, UntypedBuilder, help};
+use super::{AnyBackend, Builder, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
 use crate::base::supervisor::is_safe_mode_requested;
 use crate::leases::singleton::Singleton;
@@ -122,7 +125,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    pub(super) fn into_untyped(self) -> UntypedBuilder {
+    fn into_untyped(self) -> UntypedBuilder {
         let backend = AnyBackend::new(self.backend);
         UntypedBuilder { options: self.options, backend, steps: self.steps }
     }
@@ -199,7 +202,7 @@ impl UntypedBuilder {
 
     /// Boxes [`check_and_open`](Self::check_and_open), so that its future is compiled once in this crate, and not again
     /// in each program that uses a generic caller such as `rehearse`.
-    pub(super) fn open(self) -> BoxFuture<'static, Result<Starting, StartError>> {
+    fn open(self) -> BoxFuture<'static, Result<Starting, StartError>> {
         Box::pin(self.check_and_open())
     }
 
@@ -294,7 +297,7 @@ impl UntypedBuilder {
     }
 
     /// Answers the request in `dir`, and ends the process. Returns only if this program has no [`Checker`].
-    pub(super) async fn answer_check(self, dir: PathBuf) -> StartError {
+    async fn answer_check(self, dir: PathBuf) -> StartError {
         if let Some(checker) = self.options.checker {
             checker(self.without_backend(), dir).await;
         }

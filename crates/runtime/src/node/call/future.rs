@@ -133,7 +133,10 @@ impl<M: Request> Future for CallFuture<'_, M> {
             }
             Some(_)
                 if is_command::<M>()
-                    && this.envelope.as_ref().is_some_and(|it| has_blank_key(&it.context)) =>
+                    && this
+                        .envelope
+                        .as_ref()
+                        .is_some_and(|envelope| has_blank_key(&envelope.context)) =>
             {
                 Poll::Ready(Err(Failure::Fault(blank_key(M::NAME))))
             }

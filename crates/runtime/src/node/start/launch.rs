@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Resumed, Starting, balancing, journal_fault};
+use super::{Resumed, Starting, journal_fault};
 use crate::applications::shards::identity::ShardStart;
 use crate::command::releases::catalog::record_release;
 use crate::maintenance::database_checkpoint::DatabaseCheckpointer;
@@ -93,7 +93,7 @@ async fn join(node: &Node, shard: Option<&dyn ShardStart>) -> Result<(), StartEr
     if let Some(shard) = shard {
         shard.record(&node.0.scheduling.calls).await.map_err(journal_fault)?;
     }
-    balancing::join_peers(node).await
+    join_peers(node).await
 }
 
 /// Stops a node whose start fails after its launch.
@@ -157,7 +157,7 @@ async fn start_scheduled_work(
 ///
 /// # Errors
 /// When this node and a peer both have sagas, but none in common. One node must be able to run all sagas.
-pub(super) async fn join_peers(node: &Node) -> Result<(), StartError> {
+async fn join_peers(node: &Node) -> Result<(), StartError> {
     let commands = &node.0.commands;
     let Some(balance) = &commands.balancer.balance else { return Ok(()) };
     commands.balancer.exchange_announcements().await;

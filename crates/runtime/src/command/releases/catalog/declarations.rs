@@ -14,7 +14,7 @@ use catga_vocabulary::{
 
 use super::stored::{StoredEntry, StoredRelease, event_hash};
 use super::used_types::UsedTypes;
-use super::{Declarations, InboxVersion, Refusal};
+use super::{InboxVersion, Refusal};
 use crate::StartFault;
 
 /// Collects the event types that the builder names.

@@ -18,13 +18,14 @@ use catga_vocabulary::{
 use futures_util::FutureExt;
 use serde::{Deserialize, Serialize};
 
-use super::comparison::{changed_key, has_name};
+use super::comparison::has_name;
 use super::dropped_fields::answer_differences;
 use super::moves::Moves;
 use super::stored::{EntryKind, StoredEntry};
 use super::{JournalCatalog, State};
 
-/// What the types of this release would drop.
+/// What the types of this release would drop. It serves the readers whose type the node does not know: a caller of
+/// `node.events()`, and the decryption of a `Personal`.
 #[derive(Default)]
 pub(super) struct Unread {
     /// So many entries of the catalog are compared.
@@ -103,12 +104,12 @@ impl JournalCatalog {
 
     /// True if this copy may lack an entry of the events up to `offset`.
     #[inline]
-    pub(super) fn may_lack_entries(&self, offset: Offset) -> bool {
+    fn may_lack_entries(&self, offset: Offset) -> bool {
         // The entry of a peer's event is readable a moment before the watch reports it.
         (self.has_peers && offset.0 > self.complete_upto.load(Ordering::Acquire)) || self.is_stale()
     }
 
-    pub(super) async fn refresh_upto(&self, offset: Offset) -> Result<(), Fault> {
+    async fn refresh_upto(&self, offset: Offset) -> Result<(), Fault> {
         self.journal.applied().reach(offset).await;
         self.refresh().await
     }
@@ -235,6 +236,9 @@ impl JournalCatalog {
     }
 
     /// A version other than `own` that a message of `command` in `inbox` may have, if the message names none.
+    ///
+    /// Suppose that version 2 of `charge` counts cents, and version 1 euros. A node of version 1 has no past schema that
+    /// would warn it. So the release with version 2 lists that version in its record, before any of its handlers runs.
     pub(crate) fn other_version(&self, inbox: &str, command: &str, own: u32) -> Option<u32> {
         if self.is_stale() {
             // A journal with a local replica reads its records at once. After an error, the next message tries again.
@@ -259,7 +263,7 @@ impl JournalCatalog {
     }
 
     /// Call this before a reader of the aggregate or event type `id` reads a stream. `types` are its events. Returns
-    /// what [`check_moves`](Self::check_moves) must look at.
+    /// what [`Moves::check`] must look at.
     ///
     /// # Errors
     /// When the node has other types for the same names.
@@ -282,16 +286,15 @@ impl JournalCatalog {
         types: Vec<EventShape>,
     ) -> Result<Option<Arc<Moves>>, Fault> {
         let state = &mut *self.state.lock();
-        let mut moves = Moves { places: BTreeSet::new(), changed_key: None };
+        let mut moves = Moves::default();
         for event in types {
             state.used.add_stream(&event).map_err(|refusal| refusal.to_fault())?;
             let event = self.declarations.linked.completed(event);
             self.use_event(state, event)?;
-            self.add_moves(state, &event, &mut moves);
+            moves.add(&self.declarations, state, &event);
         }
 
-        let has_moves = !moves.places.is_empty() || moves.changed_key.is_some();
-        let moves = has_moves.then(|| Arc::new(moves));
+        let moves = moves.is_any().then(|| Arc::new(moves));
         state.moves.insert(id, moves.clone());
         Ok(moves)
     }
@@ -302,7 +305,7 @@ fn is_misfit(event: &EventShape, entry: &StoredEntry) -> bool {
 }
 
 /// What the type `event` would misread of the values of `entry`.
-pub(super) fn misread_by(event: &EventShape, entry: &StoredEntry) -> Vec<Difference> {
+fn misread_by(event: &EventShape, entry: &StoredEntry) -> Vec<Difference> {
     if entry.kind != EntryKind::Event || !has_name(event, entry) {
         return Vec::new();
     }

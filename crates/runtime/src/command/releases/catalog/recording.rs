@@ -3,6 +3,9 @@
 //!
 //! The first use of a type makes its entry *pending*. Each effect with such a value then carries the entry, until the
 //! journal has it: any one of these effects may fail.
+//!
+//! The release is recorded too, so that a rollback to it starts. On a journal without entries, that record goes with
+//! the first one. A journal with data and no catalog *adopts* the types of the release, as if they had written the data.
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,16 +18,15 @@ use catga_host::Task;
 use catga_journal::{AnswerVersion, Filter};
 use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{
-    EventMeta, EventShape, Fault, NO_CONTEXT, NewEvent, Offset, Position, RecordedEvent,
-    StreamName, Timestamp, payload_hash,
+    EventShape, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName, payload_hash,
 };
 use futures_util::FutureExt;
 
-use super::JournalCatalog;
 use super::added_tags::tag_name;
 use super::seen::{hash_of_static, hash_of_type};
 use super::stored::{EntryKind, HEAD, StoredEntry, head_write};
 use super::used_types::check_twins;
+use super::{JournalCatalog, as_recorded};
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
 use crate::command::{Commands, handled};
@@ -102,18 +104,7 @@ impl JournalCatalog {
 
     /// Call this before `event`, whose type is not known, joins an effect.
     pub(crate) fn admit_encoded(&self, event: &NewEvent) {
-        let recorded = RecordedEvent {
-            name: event.name.as_ref().into(),
-            schema: event.schema,
-            payload: event.payload.clone(),
-            tags: event.tags.as_slice().into(),
-            meta: EventMeta::new(
-                Position::default(),
-                event.stream.clone(),
-                1,
-                Timestamp::default(),
-            ),
-        };
+        let recorded = as_recorded(event, 1);
         let mut types = self.declarations.certain_events();
         if let Some(entry) =
             types.find_map(|own| self.declarations.entry_of_recorded(own, &recorded))

@@ -166,7 +166,7 @@ impl Signals {
                 NextEvent::Absent => {
                     if let Some(moves) = &moves {
                         let after = Offset(cursor.offset.saturating_sub(1));
-                        Box::pin(catalog.check_moves(moves, &wait.stream, after)).await?;
+                        Box::pin(moves.check(scheduler.journal(), &wait.stream, after)).await?;
                     }
                     if let Some(StreamEnd { offset, at, fault }) = wait.stream_end(end).await? {
                         self.times.insert(step, at);
