@@ -9,12 +9,12 @@ use catga::host::{decode_text, without_mark};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use self::callee::{CalleeOptions, Failed};
+use self::callee::{CalleeOptions, ExportedMessage, Failed};
 use crate::failure::CommandError;
 use crate::operator::encoded;
-use crate::output::{items, quoted, table_of, text};
+use crate::output::{quoted, row, table_of};
 use crate::{Done, Output};
 
 /// The arguments of `call`.
@@ -61,15 +61,18 @@ pub(crate) async fn run(command: CallCommand) -> Done {
     let callee = callee.open()?;
     let contract = callee.contract().await?;
     let name = message.trim().to_owned();
-    let exported = exported(items(&contract["messages"]), &name)?;
-    let newest = exported["version"].as_u64().ok_or("cannot decode the contract")?;
+    let exported = exported(&contract.messages, &name)?;
     let mut request = CallRequest { name, body: body.into(), ..Default::default() };
-    request.headers.set(header::VERSION, message_version.map_or(newest, u64::from));
+    request.headers.set(header::VERSION, message_version.unwrap_or(exported.version));
     for (name, text) in [(header::PRINCIPAL, principal), (header::TENANT, tenant)] {
-        text.iter().for_each(|it| request.headers.set(name, encoded(it)));
+        if let Some(text) = text {
+            request.headers.set(name, encoded(&text));
+        }
     }
-    let key = (exported["kind"] == "command").then(|| key.unwrap_or_else(|| callee.random_key()));
-    key.iter().for_each(|it| request.headers.set(header::KEY, it));
+    let key = (exported.kind == "command").then(|| key.unwrap_or_else(|| callee.random_key()));
+    if let Some(key) = &key {
+        request.headers.set(header::KEY, key);
+    }
     match (callee.call(request).await, key) {
         // As it has arrived: a `Value` would round large numbers.
         (Ok(reply), _) => Output::default().write(&Value::Null, || reply),
@@ -87,24 +90,29 @@ pub(crate) async fn run(command: CallCommand) -> Done {
 pub(crate) async fn contract(command: ContractCommand, output: Output) -> Done {
     let ContractCommand::Show { callee } = command;
     let contract = callee.open()?.contract().await?;
-    output.write(&contract, || {
-        let mut all = items(&contract["messages"]).to_vec();
-        for it in items(&contract["events"]) {
-            all.push(json!({ "name": it["names"][0], "kind": "event", "version": it["version"] }));
+    output.write(&contract.json, || {
+        let mut rows = Vec::new();
+        for message in &contract.messages {
+            rows.push(row!(message; name, kind, version, oldest_version, format));
         }
-        let people = if contract["people"] == true {
-            "\nThe caller may decrypt personal data, and read erasures."
-        } else {
-            ""
-        };
-        table_of(&all, &["name", "kind", "version", "oldestVersion", "format"]) + people
+        for event in &contract.events {
+            rows.push(row!(event; name: event.names.first(), kind: "event", version, oldest_version: (), format: ()));
+        }
+        let mut text = table_of(&rows);
+        if contract.people {
+            text += "\nThe caller may decrypt personal data, and read erasures.";
+        }
+        text
     })
 }
 
 /// Finds `name` among the `messages` of a contract.
-fn exported<'a>(messages: &'a [Value], name: &str) -> Result<&'a Value, CommandError> {
-    messages.iter().find(|it| it["name"] == name).ok_or_else(|| {
-        let names: Vec<_> = messages.iter().map(|it| text(&it["name"])).collect();
+fn exported<'a>(
+    messages: &'a [ExportedMessage],
+    name: &str,
+) -> Result<&'a ExportedMessage, CommandError> {
+    messages.iter().find(|message| message.name == name).ok_or_else(|| {
+        let names: Vec<_> = messages.iter().map(|message| &message.name).collect();
         let why = format!("`{name}` is not exported to this caller, which may call {names:?}");
         CommandError::new("no-handler", why)
     })
@@ -131,6 +139,7 @@ fn standard_input() -> io::Result<String> {
 }
 
 fn key(text: &str) -> Result<String, &'static str> {
-    let is_valid = (1..=255).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic());
+    let is_valid =
+        (1..=255).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
     is_valid.then(|| text.to_owned()).ok_or("a key has 1 to 255 visible ASCII characters")
 }

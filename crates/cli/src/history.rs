@@ -3,12 +3,16 @@
 use std::collections::HashMap;
 use std::error::Error;
 
+use catga_operator_api::history::{
+    Cause, CauseKind, CauseState, CauseTree, EffectJob, Event, EventList, FoundIds, Gap,
+    RecentStreams, StateChanges, StreamHead,
+};
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
-use serde_json::{Value, json};
 
+use crate::node::Reply;
 use crate::operator::{Target, encoded};
-use crate::output::{items, printable, quoted, table_of, text};
+use crate::output::{printable, quoted, row, table_of, value_of};
 use crate::{Done, sagas, search};
 
 /// The most pages of a tree that are read. Each takes the node at most a second.
@@ -72,184 +76,204 @@ pub(crate) async fn run(command: HistoryCommand, target: &Target) -> Done {
     match command {
         HistoryCommand::List { category } => {
             let path = format!("/cluster/history/streams?category={}", given(category));
-            target.show(&path, &|found| streams(items(&found["items"])) + at_least(found)).await
+            let text = |found: &RecentStreams| streams(&found.items) + at_least(found.complete);
+            target.show(&path, text).await
         }
         HistoryCommand::Show { stream, before, limit } => {
             let stream = encoded(&stream);
             let before = given(before);
             let query = format!("stream={stream}&backwards&before={before}&limit={limit}");
-            target.show(&format!("/cluster/history/events?{query}"), &events).await
+            target.show(&format!("/cluster/history/events?{query}"), events).await
         }
         HistoryCommand::Diff { stream, from, to } => {
             let query =
                 format!("stream={}&from={}&to={}", encoded(&stream), given(from), given(to));
-            let changes = |it: &Value| match items(&it["changes"]) {
-                [] => "no field has changed".to_owned(),
-                changes => table_of(changes, &["path", "before", "after"]),
-            };
-            target.show(&format!("/cluster/history/diff?{query}"), &changes).await
+            target.show(&format!("/cluster/history/diff?{query}"), changes).await
         }
         HistoryCommand::Causes { position } => {
             let tree = whole_tree(&position, target).await?;
-            target.output.write(&tree, || causes(&tree))
+            target.output.write(&tree.json, || causes(&tree))
         }
         HistoryCommand::Find { id, from } => {
             let path = format!("/cluster/history/find?id={}", encoded(&id));
             let page = search::first_matches(target, &path, from.as_deref()).await?;
-            target.output.write(&page, || found(&page))
+            target.output.write(&page.json, || found(&page))
         }
     }
 }
 
-fn at_least(found: &Value) -> &'static str {
-    if found["complete"] == false {
-        "\nThe search ended after a second; there may be more."
-    } else {
-        ""
-    }
+fn at_least(is_complete: bool) -> &'static str {
+    if is_complete { "" } else { "\nThe search ended after a second; there may be more." }
 }
 
-fn streams(heads: &[Value]) -> String {
-    match heads {
-        [] => "no streams".to_owned(),
-        _ => search::table_of_hits(heads, &["stream", "version", "event", "at", "position"]),
+fn streams(heads: &[StreamHead]) -> String {
+    if heads.is_empty() {
+        return "no streams".to_owned();
     }
+    let rows = heads.iter().map(|head| row!(head; stream, version, event, at, position, matched));
+    search::table_of_hits(rows.collect())
 }
 
-fn events(page: &Value) -> String {
-    let mut events: Vec<_> = items(&page["events"]).iter().rev().cloned().collect();
-    if events.is_empty() {
+fn events(page: &EventList) -> String {
+    if page.events.is_empty() {
         return "no events".to_owned();
     }
-    for event in events.iter_mut().filter(|event| event.is_object()) {
-        event["caller"] = caller(event).into();
-    }
-    let table = table_of(&events, &["version", "name", "at", "caller", "position", "data"]);
-    match text(&page["next"]).rsplit_once("before=").filter(|_| page["hasMore"] == true) {
-        Some((_, before)) => {
+    let row = |event: &Event| {
+        let caller = caller(event.principal.as_deref(), event.job.as_ref());
+        row!(event; version, name, at, caller: caller, position, data)
+    };
+    let table = table_of(&Vec::from_iter(page.events.iter().rev().map(row)));
+    match page.next.rsplit_once("before=") {
+        Some((_, before)) if page.has_more => {
             format!("There are earlier events: --before {}\n{table}", quoted(before))
         }
-        None => table,
+        _ => table,
     }
 }
 
-/// The principal of an event or an effect, or the job that has acted on its behalf.
-fn caller(of: &Value) -> Option<String> {
-    let job = &of["job"];
-    let principal = of["principal"].as_str();
-    let Some(kind) = job["kind"].as_str() else { return principal.map(str::to_owned) };
-    let name = job["name"].as_str().map(|name| format!(" ({name})")).unwrap_or_default();
-    let key = job["saga"]["key"].as_str().map(|key| format!(" with key {key}")).unwrap_or_default();
-    let sender = job["application"].as_str().map(|name| format!(" of {name}")).unwrap_or_default();
-    let principal = principal.map(|it| format!(" on behalf of {it}")).unwrap_or_default();
-    Some(format!("{kind}{name}{key}{sender}{principal}"))
+fn changes(difference: &StateChanges) -> String {
+    if difference.changes.is_empty() {
+        return "no field has changed".to_owned();
+    }
+    let rows = difference.changes.iter().map(|change| row!(change; path, before, after));
+    table_of(&Vec::from_iter(rows))
 }
 
-fn found(found: &Value) -> String {
+/// The principal of an event or an effect, or the background work that has acted on its behalf.
+fn caller(principal: Option<&str>, work: Option<&EffectJob>) -> Option<String> {
+    let Some(work) = work else { return principal.map(str::to_owned) };
+    let mut words = vec![work.kind.clone()];
+    words.extend(work.name.as_ref().map(|name| format!("({name})")));
+    words.extend(work.saga.as_ref().map(|saga| format!("with key {}", saga.key)));
+    words.extend(work.application.as_ref().map(|name| format!("of {name}")));
+    words.extend(principal.map(|principal| format!("on behalf of {principal}")));
+    Some(words.join(" "))
+}
+
+fn found(found: &FoundIds) -> String {
     let mut parts = Vec::new();
-    let heads = [items(&found["streams"]), items(&found["events"])].concat();
-    parts.extend((!heads.is_empty()).then(|| streams(&heads)));
-    if !items(&found["sagas"]).is_empty() {
-        parts.push(sagas::tables::sagas(items(&found["sagas"])));
+    let heads = [&found.streams[..], &found.events[..]].concat();
+    if !heads.is_empty() {
+        parts.push(streams(&heads));
     }
-    for send in items(&found["sends"]) {
-        parts.push(format!("A send has not run: sends show {}", quoted(&printable(text(send)))));
+    if !found.sagas.is_empty() {
+        parts.push(sagas::tables::sagas(&found.sagas));
     }
-    if let Some(position) = found["position"].as_str() {
+    for name in &found.sends {
+        parts.push(format!("A send has not run: sends show {}", quoted(&printable(name))));
+    }
+    if let Some(position) = &found.position {
         parts.push(format!("The effect is at {position}."));
     }
-    if let Some(position) = found["correlated"]["position"].as_str() {
-        parts.push(format!("The last event with this correlation id is at {position}."));
+    if let Some(event) = &found.correlated {
+        parts.push(format!("The last event with this correlation id is at {}.", event.position));
     }
     let all = if parts.is_empty() { "found nothing".to_owned() } else { parts.join("\n") };
-    let shard = found["shard"].as_str().map(|shard| format!("on shard {shard} only:\n"));
-    shard.unwrap_or_default() + &all + search::progress(found).as_deref().unwrap_or(at_least(found))
+    let shard = found.shard.as_ref().map(|shard| format!("on shard {shard} only:\n"));
+    let end = match &found.next {
+        Some(next) => {
+            search::progress(next, found.complete, found.examined, found.back_to.as_ref())
+        }
+        None => at_least(found.complete).to_owned(),
+    };
+    shard.unwrap_or_default() + &all + &end
 }
 
-/// Joins the pages of a tree.
-async fn whole_tree(position: &str, target: &Target) -> Result<Value, Box<dyn Error>> {
+/// Joins the pages of a tree. The last page has all gaps, since each page reads the effects of the earlier ones again.
+async fn whole_tree(position: &str, target: &Target) -> Result<Reply<CauseTree>, Box<dyn Error>> {
     let mut node = target.connect().await?;
-    let mut page = Value::Null;
-    let mut causes = vec![];
+    let path = format!("/cluster/history/causes/{}?after=", encoded(position));
+    let mut causes = Vec::new();
     let mut places = HashMap::new();
-    let mut effects = vec![];
-    let mut gaps = vec![];
-    for _ in 0..PAGES_MAX {
-        let position = encoded(position);
-        let after = text(&page["next"]);
-        page = node.get(&format!("/cluster/history/causes/{position}?after={after}")).await?;
-        for cause in items(&page["causes"]) {
-            let place = *places.entry(text(&cause["id"]).to_owned()).or_insert(causes.len());
-            causes.resize(causes.len().max(place + 1), Value::Null);
-            causes[place] = cause.clone();
+    let mut effects = Vec::new();
+    let mut page = node.get::<CauseTree>(&path).await?;
+    for number in 1..=PAGES_MAX {
+        for (cause, json) in page.causes.iter().zip(page.sent("causes")) {
+            let place = *places.entry(cause.id.clone()).or_insert(causes.len());
+            if place == causes.len() {
+                causes.push(json.clone());
+            } else {
+                causes[place] = json.clone();
+            }
         }
-        effects.extend_from_slice(items(&page["effects"]));
-        // Each page reads the effects of the earlier ones again.
-        gaps = items(&page["gaps"]).to_vec();
-        if page["next"].is_null() {
-            break;
+        effects.extend_from_slice(page.sent("effects"));
+        match &page.next {
+            Some(after) if number < PAGES_MAX => page = node.get(&format!("{path}{after}")).await?,
+            _ => break,
         }
     }
-    let position = &page["position"];
-    let next = &page["next"];
-    Ok(
-        json!({ "position": position, "causes": causes, "effects": effects, "gaps": gaps, "next": next }),
-    )
+    page.set("causes", causes.into())?;
+    page.set("effects", effects.into())?;
+    Ok(page)
 }
 
-fn causes(tree: &Value) -> String {
-    let mut below: HashMap<&str, Vec<&Value>> = HashMap::new();
-    for cause in items(&tree["causes"]) {
-        below.entry(text(&cause["parent"])).or_default().push(cause);
+fn causes(tree: &CauseTree) -> String {
+    let mut below: HashMap<&str, Vec<&Cause>> = HashMap::new();
+    for cause in &tree.causes {
+        below.entry(cause.parent.as_deref().unwrap_or_default()).or_default().push(cause);
     }
     let mut children = |id: &str, depth: usize| {
         below.remove(id).unwrap_or_default().into_iter().rev().map(move |cause| (cause, depth))
     };
+    let first_caller = tree
+        .effects
+        .first()
+        .and_then(|effect| caller(effect.principal.as_deref(), effect.job.as_ref()));
     let mut lines: Vec<String> = Vec::new();
     let mut stack: Vec<_> = children("", 0).collect();
     while let Some((cause, depth)) = stack.pop() {
-        let caller = caller(&tree["effects"][0]).filter(|_| depth == 0);
-        let mark = if cause["position"] == tree["position"] { '*' } else { ' ' };
+        let caller = if depth == 0 { first_caller.as_deref() } else { None };
+        let mark = if cause.position.as_ref() == Some(&tree.position) { '*' } else { ' ' };
         let indent = "  ".repeat(depth.min(INDENT_MAX));
         lines.push(printable(&format!("{mark} {indent}{}", line(cause, caller))));
-        stack.extend(children(text(&cause["id"]), depth + 1));
+        stack.extend(children(&cause.id, depth + 1));
     }
-    let gaps = items(&tree["gaps"]).iter().map(text);
-    let gaps = gaps.chain(tree["next"].as_str().map(|_| "more-pages"));
-    lines.extend(gaps.map(|gap| format!("Note: {}.", explained(gap))));
+    let mut notes = Vec::from_iter(tree.gaps.iter().copied().map(explained));
+    if tree.next.is_some() {
+        notes.push("the search has not reached the end of the history; ask again to go on");
+    }
+    lines.extend(notes.iter().map(|note| format!("Note: {note}.")));
     lines.join("\n")
 }
 
-fn line(cause: &Value, caller: Option<String>) -> String {
-    let with = |word: &str, value: &Value| value.as_str().map(|value| format!("{word}{value}"));
-    let kind = text(&cause["kind"]);
-    let event = &cause["event"];
+fn line(cause: &Cause, caller: Option<&str>) -> String {
+    let with = |word: &str, value: Option<&str>| value.map(|value| format!("{word}{value}"));
+    let kind = value_of(&cause.kind);
+    let name = cause.name.as_deref().unwrap_or_default();
+    let remote = cause.remote.as_ref();
     let facts = [
-        Some(format!("{kind} {}", text(&cause["name"])).trim_end().to_owned()),
-        with("key ", &cause["saga"]["key"]).filter(|_| kind == "saga"),
-        with("of ", &cause["detail"]).filter(|_| kind == "compensation"),
-        with("by ", &cause["detail"]).filter(|_| kind == "repair"),
-        with("", &event["stream"]).map(|stream| format!("{stream} version {}", event["version"])),
-        caller.map(|caller| format!("called by {caller}")),
-        with("application ", &cause["remote"]["application"]),
-        with("there at ", &cause["remote"]["position"]),
-        with("awaited ", &cause["awaited"]),
-        with("", &cause["state"]).filter(|state| state != "done"),
-        with("", &cause["error"]),
-        with("at ", &cause["position"]),
+        Some(format!("{} {name}", kind.as_str().unwrap_or_default()).trim_end().to_owned()),
+        match cause.kind {
+            CauseKind::Saga => cause.saga.as_ref().map(|saga| format!("key {}", saga.key)),
+            CauseKind::Compensation => with("of ", cause.detail.as_deref()),
+            CauseKind::Repair => with("by ", cause.detail.as_deref()),
+            _ => None,
+        },
+        cause.event.as_ref().map(|event| format!("{} version {}", event.stream, event.version)),
+        with("called by ", caller),
+        with("application ", remote.and_then(|remote| remote.application.as_deref())),
+        with("there at ", remote.and_then(|remote| remote.position.as_deref())),
+        with("awaited ", cause.awaited.as_deref()),
+        match cause.state {
+            CauseState::Done => None,
+            state => with("", value_of(&state).as_str()),
+        },
+        cause.error.clone(),
+        with("at ", cause.position.as_deref()),
     ];
     facts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn explained(gap: &str) -> &str {
+fn explained(gap: Gap) -> &'static str {
     match gap {
-        "before-restore" => "the position is from before a restore, and the backup had its effect",
-        "cause-not-recorded" => "the first effect has a cause that has recorded nothing",
-        "earlier-causes" => "there are earlier causes; ask for the position of the first line",
-        "forgotten" => "retention has removed a part of this tree",
-        "more-events" => "only the first 100 events of an effect are shown",
-        "more-effects" => "only the first 10,000 effects are shown",
-        "more-pages" => "the search has not reached the end of the history; ask again to go on",
-        other => other,
+        Gap::BeforeRestore => {
+            "the position is from before a restore, and the backup had its effect"
+        }
+        Gap::CauseNotRecorded => "the first effect has a cause that has recorded nothing",
+        Gap::EarlierCauses => "there are earlier causes; ask for the position of the first line",
+        Gap::Forgotten => "retention has removed a part of this tree",
+        Gap::MoreEvents => "only the first 100 events of an effect are shown",
+        Gap::MoreEffects => "only the first 10,000 effects are shown",
+        Gap::Unknown => "the tree is incomplete; `-o json` has the reason",
     }
 }

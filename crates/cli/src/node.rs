@@ -53,6 +53,22 @@ pub(crate) struct Reply<T> {
     pub(crate) json: Value,
 }
 
+impl<T: DeserializeOwned> Reply<T> {
+    /// The items of the list `field`, as the node has sent them.
+    pub(crate) fn sent(&self, field: &str) -> &[Value] {
+        self.json[field].as_array().map_or(&[], Vec::as_slice)
+    }
+
+    /// Replaces `field` in the JSON and in the body, for a command that joins several pages.
+    pub(crate) fn set(&mut self, field: &str, value: Value) -> serde_json::Result<()> {
+        if let Some(fields) = self.json.as_object_mut() {
+            fields.insert(field.to_owned(), value);
+        }
+        self.body = T::deserialize(&self.json)?;
+        Ok(())
+    }
+}
+
 impl<T> Deref for Reply<T> {
     type Target = T;
 

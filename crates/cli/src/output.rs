@@ -6,6 +6,7 @@ use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
 use comfy_table::{Table, presets};
+use serde::Serialize;
 use serde_json::Value;
 
 /// The result of a command. False is a failure that the output already describes.
@@ -83,11 +84,16 @@ macro_rules! row {
     ($item:expr; $($field:ident $(: $value:expr)?),+ $(,)?) => {
         vec![$((
             stringify!($field),
-            serde_json::json!($crate::output::row!(@value $item, $field $(, $value)?)),
+            $crate::output::value_of($crate::output::row!(@value $item, $field $(, $value)?)),
         )),+]
     };
 }
 pub(crate) use row;
+
+/// The JSON of a field. Only the variant `Unknown` of an enum, which stands for a later release's, has none.
+pub(crate) fn value_of(field: &(impl Serialize + ?Sized)) -> Value {
+    serde_json::to_value(field).unwrap_or_else(|_| "unknown".into())
+}
 
 /// A table of `rows`, which all have the same fields.
 pub(crate) fn table_of(rows: &[Row]) -> String {

@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use catga_operator_api::monitoring::MissingNode;
+use catga_operator_api::performance::{
+    AdviceList, Frame, HotStream, HotStreams, LastProfile, SlowCommand, SlowCommands,
+};
 use clap::Subcommand;
 use hyper::StatusCode;
-use serde_json::Value;
 
 use crate::Done;
 use crate::client::Call;
 use crate::operator::{Target, encoded};
-use crate::output::{items, printable, table_of};
+use crate::output::{Row, printable, row, table_of};
 
 /// The pause between two questions whether a profile has ended.
 const PROFILE_PAUSE: Duration = Duration::from_millis(500);
@@ -40,34 +43,39 @@ pub(crate) enum PerformanceCommand {
 
 pub(crate) async fn run(command: PerformanceCommand, target: &Target) -> Done {
     match command {
-        PerformanceCommand::Advice => target.show("/cluster/advice", &advice).await,
+        PerformanceCommand::Advice => target.show("/cluster/advice", advice).await,
         PerformanceCommand::Slow { message, limit } => {
             let message = encoded(message.as_deref().unwrap_or_default()).to_string();
-            target.show(&format!("/cluster/slow?limit={limit}&message={message}"), &slow).await
+            target.show(&format!("/cluster/slow?limit={limit}&message={message}"), slow).await
         }
-        PerformanceCommand::HotStreams => target.show("/cluster/hot-streams", &hot_streams).await,
+        PerformanceCommand::HotStreams => target.show("/cluster/hot-streams", hot_streams).await,
         PerformanceCommand::Profile { seconds } => profile(seconds, target).await,
     }
 }
 
-fn advice(json: &Value) -> String {
-    let messages = items(&json["advice"]).iter().filter_map(|it| it["message"].as_str());
-    let lines: Vec<_> = messages.map(printable).collect();
-    let commands = json["commands"].as_f64().unwrap_or_default();
+fn advice(list: &AdviceList) -> String {
+    let lines: Vec<_> = list.advice.iter().map(|advice| printable(&advice.message)).collect();
+    let commands = list.commands;
     let none = format!("no advice for the {commands} commands of the last minute; it needs 100");
-    with_missing(json, if lines.is_empty() { none } else { lines.join("\n") })
+    with_missing(&list.missing, if lines.is_empty() { none } else { lines.join("\n") })
 }
 
-fn slow(json: &Value) -> String {
-    let slow = ["node", "message", "durationMs", "position", "traceId"];
-    let failed = ["node", "message", "durationMs", "fault", "error"];
-    let slow = table(&json["slow"], "slow commands", &slow);
-    with_missing(json, format!("{slow}\n\n{}", table(&json["failed"], "failed commands", &failed)))
+fn slow(lists: &SlowCommands) -> String {
+    let slow = table(&lists.slow, "slow commands", |command| {
+        let SlowCommand { summary, position, trace_id, .. } = command;
+        row!(summary; node, message, duration_ms, position: position, trace_id: trace_id)
+    });
+    let failed = table(&lists.failed, "failed commands", |command| {
+        let SlowCommand { summary, error, .. } = command;
+        row!(summary; node, message, duration_ms, fault, error: error)
+    });
+    with_missing(&lists.totals.missing, format!("{slow}\n\n{failed}"))
 }
 
-fn hot_streams(json: &Value) -> String {
-    let columns = ["name", "commands", "waitedMs", "conflicts"];
-    with_missing(json, table(&json["items"], "hot streams", &columns))
+fn hot_streams(hot: &HotStreams) -> String {
+    let row =
+        |stream: &HotStream| row!(stream.heat; name: stream.name, commands, waited_ms, conflicts);
+    with_missing(&hot.totals.missing, table(&hot.items, "hot streams", row))
 }
 
 async fn profile(seconds: u64, target: &Target) -> Done {
@@ -75,29 +83,29 @@ async fn profile(seconds: u64, target: &Target) -> Done {
     let start = Call::post_encoded(format!("/cluster/profile?seconds={seconds}"), "{}");
     operator.request(start, StatusCode::ACCEPTED).await?;
     // Asking keeps the connection open.
-    let json = loop {
+    let last = loop {
         tokio::time::sleep(PROFILE_PAUSE).await;
-        let json = operator.get("/cluster/profile").await?;
-        if json["profile"]["isRunning"] != true {
-            break json;
+        let last = operator.get::<LastProfile>("/cluster/profile").await?;
+        if last.profile.as_ref().is_none_or(|profile| !profile.is_running) {
+            break last;
         }
     };
-    let columns =
-        ["node", "kind", "name", "calls", "busyMs", "waitingMs", "longPolls", "longestMs"];
-    let text = || with_missing(&json, table(&json["profile"]["frames"], "calls", &columns));
-    target.output.write(&json, text)
+    let frames = last.profile.as_ref().map_or(&[][..], |profile| &profile.frames);
+    let row = |frame: &Frame| row!(frame; node, kind, name, calls, busy_ms, waiting_ms, long_polls, longest_ms);
+    target.output.write(&last.json, || with_missing(&last.missing, table(frames, "calls", row)))
 }
 
-fn table(list: &Value, what: &str, columns: &[&str]) -> String {
-    match items(list) {
-        [] => format!("no {what}"),
-        items => format!("{what}:\n{}", table_of(items, columns)),
+fn table<T>(items: &[T], what: &str, row: fn(&T) -> Row) -> String {
+    if items.is_empty() {
+        return format!("no {what}");
     }
+    format!("{what}:\n{}", table_of(&Vec::from_iter(items.iter().map(row))))
 }
 
-fn with_missing(json: &Value, text: String) -> String {
-    match items(&json["missing"]) {
-        [] => text,
-        _ => format!("{text}\n\n{}", table(&json["missing"], "missing nodes", &["node", "reason"])),
+fn with_missing(missing: &[MissingNode], text: String) -> String {
+    if missing.is_empty() {
+        return text;
     }
+    let nodes = table(missing, "missing nodes", |missing| row!(missing; node, reason));
+    format!("{text}\n\n{nodes}")
 }

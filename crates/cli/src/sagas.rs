@@ -9,9 +9,9 @@ use std::path::PathBuf;
 
 use catga::Timestamp;
 use catga::tools::Which;
+use catga_operator_api::sagas::{SagaList, SagaSummary};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use self::selection::Selection;
 use self::tables::{groups, list, status};
@@ -165,10 +165,11 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
             let (cause, prefix) = cause.as_deref().map(group_id::split).unzip();
             filter.key = filter.key.or(prefix.flatten());
             let are_ended = outcome.is_some()
-                || filter.state.as_ref().is_some_and(|it| it.trim().eq_ignore_ascii_case("ended"));
+                || filter.state.as_deref().unwrap_or_default().trim().eq_ignore_ascii_case("ended");
             let is_search = (text.is_some() || since.or(until).is_some()) && cause.is_none();
             filter.state = filter.state.or(is_search.then(|| "all".into()));
-            let [since, until] = [since, until].map(|time| time.map(|it| it.to_string()));
+            let since = since.map(|time| time.to_string());
+            let until = until.map(|time| time.to_string());
             let others = [("text", text), ("outcome", outcome), ("since", since), ("until", until)];
             let others = others.map(|(name, value)| parameter(name, value.as_deref())).concat();
             let group = parameter("cause", cause);
@@ -176,20 +177,22 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
                 format!("/cluster/sagas?limit={}{}{group}{others}", paging.limit, filter.query());
             let state = filter.state.as_deref().unwrap_or("open");
             let state = if state == "all" || !others.is_empty() { "such" } else { state };
-            let page = search::first_matches(target, &path, paging.from.as_deref()).await?;
+            let page = search::first_sagas(target, &path, paging.from.as_deref()).await?;
             // A mistyped id would look like good news.
             let within = if cause.is_some() { " in this group (see `sagas groups`)" } else { "" };
-            target.output.write(&page, || list(&page, &format!("{state} sagas{within}"), are_ended))
+            target
+                .output
+                .write(&page.json, || list(&page, &format!("{state} sagas{within}"), are_ended))
         }
         SagasCommand::Groups(filter) => {
             let path = format!("/cluster/sagas?group=cause{}", filter.query());
-            let mut found = target.connect().await?.get(&path).await?;
+            let mut found = target.connect().await?.get::<SagaList>(&path).await?;
             if let Some(prefix) = &filter.key {
-                group_id::narrow(&mut found, prefix);
+                group_id::narrow(&mut found, prefix)?;
             }
-            target.output.write(&found, || groups(&found))
+            target.output.write(&found.json, || groups(&found))
         }
-        SagasCommand::Show(saga) => target.show(&saga.path(""), &status).await,
+        SagasCommand::Show(saga) => target.show(&saga.path(""), status).await,
         SagasCommand::Cancel { sagas, reason } => {
             sagas.repair("cancel", Some(&reason), target).await
         }
@@ -244,16 +247,14 @@ impl SagaName {
 }
 
 impl SeenSaga {
-    fn listed(item: &Value) -> Option<Self> {
-        let field = |name: &str| item[name].as_str().map(str::to_owned);
-        let command = field("command")?;
-        let key = field("key")?;
-        let principal = field("principal");
-        Some(Self { name: SagaName { command, key, principal }, seen: item["version"].as_u64() })
+    fn listed(saga: SagaSummary) -> Self {
+        let SagaSummary { command, key, principal, version, .. } = saga;
+        Self { name: SagaName { command, key, principal }, seen: Some(version) }
     }
 
     fn path(&self, end: &str) -> String {
-        self.name.path(end) + &parameter("version", self.seen.map(|it| it.to_string()).as_deref())
+        let version = self.seen.map(|version| version.to_string());
+        self.name.path(end) + &parameter("version", version.as_deref())
     }
 
     fn call(&self, request: &str, reason: Option<&str>) -> Call {

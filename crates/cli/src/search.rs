@@ -1,11 +1,14 @@
 //! Continues a search until it has a match, and says how far it has looked.
 
 use std::error::Error;
+use std::fmt::Display;
 
-use serde_json::Value;
+use catga_operator_api::history::FoundIds;
+use catga_operator_api::sagas::FoundSagas;
 
+use crate::node::Reply;
 use crate::operator::{Target, encoded};
-use crate::output::{items, printable, quoted, table_of, text};
+use crate::output::{Row, hide_if_empty, printable, quoted, table_of};
 
 /// The most further pages that are read. Each takes the node at most a second.
 const PAGES_MAX: usize = 30;
@@ -13,64 +16,91 @@ const PAGES_MAX: usize = 30;
 /// The most streams with which a search goes on.
 const STREAMS_MAX: usize = 20;
 
-/// The `next` of a short page, with which a node answers at once if a saga has the wanted key. The page from there has
-/// the same matches, and those for which the short page had no time.
-const AFTER_KEY: &str = "start";
-
-/// Reads the first page with a match, or the last one. `path` has a query.
-///
-/// While sagas are left to search, a few streams do not end the search: their saga may be older.
-pub(crate) async fn first_matches(
+/// Reads the first page of `sagas list` with a saga, or the last page. `path` has a query.
+pub(crate) async fn first_sagas(
     target: &Target,
     path: &str,
     from: Option<&str>,
-) -> Result<Value, Box<dyn Error>> {
+) -> Result<Reply<FoundSagas>, Box<dyn Error>> {
     let mut node = target.connect().await?;
-    let page_at = |from: &str| format!("{path}&from={}", encoded(from));
-    let mut page = node.get(&from.map_or(path.to_owned(), page_at)).await?;
-    if page["next"] == AFTER_KEY {
-        page = node.get(&page_at(AFTER_KEY)).await?;
-    }
+    let mut page = node.get::<FoundSagas>(&page_at(path, from)).await?;
     for _ in 0..PAGES_MAX {
-        let former = page["examined"].as_u64().unwrap_or(0);
-        let mut events = items(&page["events"]).to_vec();
-        let streams = items(&page["streams"]).to_vec();
-        let is_empty = ["items", "sagas", "sends"].iter().all(|it| items(&page[it]).is_empty())
-            && streams.len() + events.len() <= if has_older_sagas(&page) { STREAMS_MAX } else { 0 };
-        let is_empty = is_empty && page["position"].is_null() && page["correlated"].is_null();
-        let Some(next) = page["next"].as_str().filter(|_| is_empty).map(page_at) else { break };
-        page = node.get(&next).await?;
-        if let Some(mut older) = page["events"].as_array().cloned() {
-            older.retain(|it| streams.iter().chain(&events).all(|to| to["stream"] != it["stream"]));
-            events.extend(older);
-            page["streams"] = streams.into();
-            page["events"] = events.into();
+        if page.next.is_none() || !page.items.is_empty() {
+            break;
         }
-        page["examined"] = page["examined"].as_u64().map(|it| it + former).into();
+        let examined = page.examined;
+        page = node.get(&page_at(path, page.next.as_deref())).await?;
+        page.set("examined", (examined + page.examined).into())?;
     }
     Ok(page)
 }
 
-/// True if the pages after `page` of `history find` may have sagas.
-fn has_older_sagas(page: &Value) -> bool {
-    // `next` is `SAGAS_EVENTS[/SEND]`, with the offsets before which the two scans go on.
-    let next = text(&page["next"]);
-    next.split_once('_').is_some_and(|(sagas, _)| sagas.parse().is_ok_and(|offset: u64| offset > 1))
+/// Reads the first page of `history find` with a match, or the last page. It keeps the streams of the earlier pages.
+pub(crate) async fn first_matches(
+    target: &Target,
+    path: &str,
+    from: Option<&str>,
+) -> Result<Reply<FoundIds>, Box<dyn Error>> {
+    let mut node = target.connect().await?;
+    let mut page = node.get::<FoundIds>(&page_at(path, from)).await?;
+    if page.next.as_deref() == Some(FoundIds::AFTER_KEY) {
+        page = node.get(&page_at(path, page.next.as_deref())).await?;
+    }
+    for _ in 0..PAGES_MAX {
+        if ends_search(&page) {
+            break;
+        }
+        let mut older = node.get::<FoundIds>(&page_at(path, page.next.as_deref())).await?;
+        let mut events = page.sent("events").to_vec();
+        for (head, json) in older.events.iter().zip(older.sent("events")) {
+            if page.streams.iter().chain(&page.events).all(|known| known.stream != head.stream) {
+                events.push(json.clone());
+            }
+        }
+        older.set("streams", page.sent("streams").into())?;
+        older.set("events", events.into())?;
+        older.set("examined", (page.examined + older.examined).into())?;
+        page = older;
+    }
+    Ok(page)
 }
 
-/// A table with a last column for what a search has matched, if there is any.
-pub(crate) fn table_of_hits(hits: &[Value], columns: &[&str]) -> String {
-    let matched = hits.iter().any(|it| it["matched"].is_string()).then_some("matched");
-    table_of(hits, &[columns, matched.as_slice()].concat())
+fn page_at(path: &str, from: Option<&str>) -> String {
+    from.map_or(path.to_owned(), |from| format!("{path}&from={}", encoded(from)))
 }
 
-/// The lines below a `page` that is not the last.
-pub(crate) fn progress(page: &Value) -> Option<String> {
-    let next = quoted(&printable(page["next"].as_str()?));
-    let time = page["backTo"].as_str().map(|it| format!(", back to {it}")).unwrap_or_default();
-    let looked = page["examined"].as_u64().filter(|_| page["complete"] == false);
-    let looked =
-        looked.map(|count| format!("\nLooked at {count} sagas{time}. Skipped sagas do not count."));
-    let more = if page["complete"] == false { "The search goes on" } else { "There are more" };
-    Some(format!("{}\n{more}: --from {next}", looked.unwrap_or_default()))
+/// While sagas are left to search, a few streams do not end the search: their saga may be older.
+fn ends_search(page: &FoundIds) -> bool {
+    let Some(next) = &page.next else { return true };
+    // `next` is `SAGAS_EVENTS[/JOB]`, with the offsets before which the two scans go on.
+    let sagas_before = next.split_once('_').and_then(|(offset, _)| offset.parse::<u64>().ok());
+    let streams_max = if sagas_before > Some(1) { STREAMS_MAX } else { 0 };
+    page.streams.len() + page.events.len() > streams_max
+        || !page.sagas.is_empty()
+        || !page.sends.is_empty()
+        || page.position.is_some()
+        || page.correlated.is_some()
+}
+
+/// A table that has the column `matched` only if a search has matched something.
+pub(crate) fn table_of_hits(mut rows: Vec<Row>) -> String {
+    hide_if_empty(&mut rows, &["matched"]);
+    table_of(&rows)
+}
+
+/// The lines below a page that is not the last.
+pub(crate) fn progress(
+    next: &str,
+    is_complete: bool,
+    examined: u64,
+    back_to: Option<impl Display>,
+) -> String {
+    let next = quoted(&printable(next));
+    if is_complete {
+        return format!("\nThere are more: --from {next}");
+    }
+    let time = back_to.map(|time| format!(", back to {time}")).unwrap_or_default();
+    format!(
+        "\nLooked at {examined} sagas{time}. Skipped sagas do not count.\nThe search goes on: --from {next}"
+    )
 }

@@ -14,6 +14,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::failure::CommandError;
+use crate::node::Reply;
 
 /// The variable with the API key. An argument would be visible to other users of the machine.
 const API_KEY: &str = "CATGA_API_KEY";
@@ -53,6 +54,32 @@ pub(super) struct Failed {
     pub(super) may_have_run: bool,
 }
 
+/// The part of the reply to `catga.contract` that people need.
+#[derive(Deserialize)]
+pub(super) struct Contract {
+    pub(super) messages: Vec<ExportedMessage>,
+    pub(super) events: Vec<ExportedEvent>,
+    /// True if the caller may decrypt personal data, and read erasures.
+    pub(super) people: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ExportedMessage {
+    pub(super) name: String,
+    pub(super) kind: String,
+    pub(super) version: u32,
+    pub(super) oldest_version: u32,
+    pub(super) format: String,
+}
+
+#[derive(Deserialize)]
+pub(super) struct ExportedEvent {
+    /// The current name, and then the former ones.
+    pub(super) names: Vec<String>,
+    pub(super) version: u32,
+}
+
 #[derive(Deserialize)]
 struct Problem {
     code: String,
@@ -90,13 +117,12 @@ impl Callee {
     }
 
     /// What the application exports to this caller.
-    pub(super) async fn contract(&self) -> Result<Value, CommandError> {
+    pub(super) async fn contract(&self) -> Result<Reply<Contract>, CommandError> {
         let request = CallRequest { name: "catga.contract".to_owned(), ..CallRequest::default() };
         let reply = self.call(request).await.map_err(|failed| failed.error)?;
-        let contract = serde_json::from_slice(reply.as_bytes())
-            .ok()
-            .filter(|it: &Value| it["messages"].is_array());
-        contract.ok_or_else(|| self.unexpected(200).error)
+        let json: Value = reply.parse().unwrap_or_default();
+        let body = Contract::deserialize(&json).map_err(|_| self.unexpected(200).error)?;
+        Ok(Reply { body, json })
     }
 
     /// Sends `request` once, and returns the JSON of its reply.

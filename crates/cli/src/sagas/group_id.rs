@@ -1,17 +1,19 @@
 //! The id of a row of `sagas groups`. With `--key` it includes that prefix, so that a repair reaches no other saga.
 
+use catga_operator_api::sagas::SagaList;
 use percent_encoding::percent_decode_str;
-use serde_json::Value;
 
+use crate::node::Reply;
 use crate::operator::encoded;
 
 /// Appends `prefix` to the id of each group.
-pub(super) fn narrow(found: &mut Value, prefix: &str) {
-    for group in found["groups"].as_array_mut().into_iter().flatten() {
-        if let Some(id) = group["id"].as_str() {
-            group["id"] = format!("{id}:{}", encoded(prefix)).into();
-        }
+pub(super) fn narrow(found: &mut Reply<SagaList>, prefix: &str) -> serde_json::Result<()> {
+    let SagaList::Groups(all) = &found.body else { return Ok(()) };
+    let mut narrowed = found.sent("groups").to_vec();
+    for (group, json) in all.groups.iter().zip(&mut narrowed) {
+        json["id"] = format!("{}:{}", group.id, encoded(prefix)).into();
     }
+    found.set("groups", narrowed.into())
 }
 
 /// Returns the id that the node knows, and the prefix of the keys.

@@ -1,5 +1,6 @@
 //! Selects one saga or several, and repairs them.
 
+use catga_operator_api::sagas::FoundSagas;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
@@ -68,7 +69,7 @@ impl Selection {
                 format!("changed nothing: the group has {found} sagas, more than --count").into()
             );
         };
-        sagas.retain(|it| self.principal.is_none() || it.name.principal == self.principal);
+        sagas.retain(|saga| self.principal.is_none() || saga.name.principal == self.principal);
         if sagas.is_empty() && changed == 0 {
             let command = &self.command;
             return Err(if self.all_paused {
@@ -119,14 +120,13 @@ impl Selection {
         let mut next = Some(String::new());
         while let Some(from) = next {
             let path = format!("/cluster/sagas?{filter}{seen}&from={}", encoded(&from));
-            let page = node.get(&path).await?;
-            let unreadable = || format!("cannot decode the response to GET {path}");
-            for item in page["items"].as_array().ok_or_else(unreadable)? {
-                if item["command"] == self.command.trim() {
-                    sagas.push(SeenSaga::listed(item).ok_or_else(unreadable)?);
+            let page = node.get::<FoundSagas>(&path).await?.body;
+            for saga in page.items {
+                if saga.summary.command == self.command.trim() {
+                    sagas.push(SeenSaga::listed(saga.summary));
                 }
             }
-            next = page["next"].as_str().map(str::to_owned);
+            next = page.next;
         }
         Ok(sagas)
     }

@@ -1,95 +1,78 @@
 //! Writes lists of sagas, their groups and the status of one as text.
 
-use serde_json::Value;
+use catga_operator_api::sagas::{FoundSaga, FoundSagas, SagaGroup, SagaList, SagaRun, StepStatus};
 
-use crate::output::{items, lines_of, table_of, text};
+use crate::output::{Row, lines_of, row, table_of};
 use crate::search::{progress, table_of_hits};
 
-const ENDED: [&str; 7] = ["command", "key", "principal", "began", "ended", "outcome", "answerCode"];
-const ANY: [&str; 9] =
-    ["command", "key", "principal", "state", "began", "reason", "awaits", "outcome", "lastError"];
-
-pub(super) fn list(page: &Value, sought: &str, are_ended: bool) -> String {
-    let items = items(&page["items"]);
-    let table = match items {
-        [] if page["next"].is_string() => format!("no {sought} so far"),
+pub(super) fn list(page: &FoundSagas, sought: &str, are_ended: bool) -> String {
+    let table = match &page.items[..] {
+        [] if page.next.is_some() => format!("no {sought} so far"),
         [] => format!("no {sought}"),
-        _ if are_ended => table_of_hits(items, &ENDED),
-        _ => sagas(items),
+        items if are_ended => table_of_hits(items.iter().map(ended_row).collect()),
+        items => sagas(items),
     };
-    table + &progress(page).unwrap_or_default()
+    match &page.next {
+        Some(next) => table + &progress(next, page.complete, page.examined, page.back_to),
+        None => table,
+    }
+}
+
+fn ended_row(saga: &FoundSaga) -> Row {
+    row!(saga.summary; command, key, principal, began, ended: saga.ended, outcome: saga.outcome,
+        answer_code: saga.answer_code, matched: saga.matched)
 }
 
 /// A table of `sagas` in any state.
-pub(crate) fn sagas(sagas: &[Value]) -> String {
-    let mut sagas = sagas.to_vec();
-    for saga in sagas.iter_mut().filter(|it| it.is_object()) {
-        saga["lastError"] = saga["failures"]["lastError"].clone();
-        let awaits = Vec::from_iter(items(&saga["awaits"]).iter().map(text)).join(", ");
-        saga["awaits"] = Some(awaits).filter(|it| !it.is_empty()).into();
-    }
-    table_of_hits(&sagas, &ANY)
-}
-
-pub(super) fn groups(found: &Value) -> String {
-    let table = match found["groups"].as_array().filter(|groups| !groups.is_empty()) {
-        Some(groups) => {
-            table_of(groups, &["id", "seen", "command", "state", "count", "code", "since", "cause"])
-        }
-        None => "no blocked or failing sagas were found".to_owned(),
+pub(crate) fn sagas(sagas: &[FoundSaga]) -> String {
+    let row = |saga: &FoundSaga| {
+        let awaits = (!saga.awaits.is_empty()).then(|| saga.awaits.join(", "));
+        let last_error = saga.summary.failures.as_ref().map(|failures| &failures.last_error);
+        row!(saga.summary; command, key, principal, state, began, reason, awaits: awaits, outcome: saga.outcome,
+            last_error: last_error, matched: saga.matched)
     };
-    if found["complete"] == false {
-        table
-            + "\nThe search was cut short, so there are at least these. Narrow it with --command or --key."
-    } else {
-        table
-    }
+    table_of_hits(sagas.iter().map(row).collect())
 }
 
-pub(super) fn status(saga: &Value) -> String {
-    let fields = [
-        "command",
-        "key",
-        "principal",
-        "state",
-        "reason",
-        "code",
-        "version",
-        "run",
-        "began",
-        "ended",
-        "input",
-        "answer",
-    ];
-    let columns = [
-        "step",
-        "name",
-        "kind",
-        "state",
-        "target",
-        "input",
-        "unsettled",
-        "due",
-        "compensation",
-        "compensationState",
-        "compensationInput",
-        "attempts",
-        "lastError",
-    ];
-    let mut steps = saga["steps"].as_array().cloned().unwrap_or_default();
-    for (index, step) in steps.iter_mut().filter_map(Value::as_object_mut).enumerate() {
-        step.insert("step".to_owned(), index.into());
-        // These also count the attempts of a finished step.
-        let failures = step.get("compensationFailures").or(step.get("failures")).cloned();
-        if let Some(failures) = failures {
-            step.insert("attempts".to_owned(), failures["count"].clone());
-            if step.get("lastError").is_none_or(Value::is_null) {
-                step.insert("lastError".to_owned(), failures["lastError"].clone());
-            }
+pub(super) fn groups(found: &SagaList) -> String {
+    let (rows, is_complete): (Vec<Row>, bool) = match found {
+        SagaList::Groups(found) => {
+            let row = |group: &SagaGroup| row!(group; id, seen, command, state, count, code, since, cause);
+            (found.groups.iter().map(row).collect(), found.complete)
         }
+        SagaList::Counts(found) => {
+            let rows = found.groups.iter().map(|group| row!(group; command, state, count, code));
+            (rows.collect(), found.complete)
+        }
+        SagaList::Page(page) => return list(page, "open sagas", false),
+    };
+    let mut text = if rows.is_empty() {
+        "no blocked or failing sagas were found".to_owned()
+    } else {
+        table_of(&rows)
+    };
+    if !is_complete {
+        text += "\nThe search was cut short, so there are at least these. Narrow it with --command or --key.";
     }
-    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps, &columns) };
-    let repairs = saga["repairs"].as_array().filter(|repairs| !repairs.is_empty());
-    let repairs = repairs.map(|it| table_of(it, &["at", "action", "step", "operator"]));
-    format!("{}\n{steps}\n\n{}", lines_of(saga, &fields), repairs.unwrap_or_default())
+    text
+}
+
+pub(super) fn status(saga: &SagaRun) -> String {
+    let fields = row!(saga.summary; command, key, principal, state, reason, code, version, run: saga.run, began,
+        ended: saga.ended, input: saga.input, answer: saga.answer);
+    let steps = Vec::from_iter(saga.steps.iter().enumerate().map(step_row));
+    let steps = if steps.is_empty() { "no steps".to_owned() } else { table_of(&steps) };
+    let repairs = saga.repairs.iter().map(|repair| row!(repair; at, action, step, operator));
+    let repairs = Vec::from_iter(repairs);
+    let repairs = if repairs.is_empty() { String::new() } else { table_of(&repairs) };
+    format!("{}\n{steps}\n\n{repairs}", lines_of(&fields))
+}
+
+fn step_row((index, step): (usize, &StepStatus)) -> Row {
+    // These also count the attempts of a finished step.
+    let failures = step.compensation_failures.as_ref().or(step.failures.as_ref());
+    let attempts = failures.map_or(step.attempts, |failures| failures.count);
+    let last_error = step.last_error.as_ref().or(failures.map(|failures| &failures.last_error));
+    row!(step; step: index, name, kind, state, target, input, unsettled: step.unsettled.then_some(true), due,
+        compensation, compensation_state, compensation_input, attempts: attempts, last_error: last_error)
 }

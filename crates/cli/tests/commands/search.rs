@@ -26,38 +26,70 @@ fn serve(first: Value, last: Value) -> String {
 }
 
 #[test]
-fn tables_show_what_has_matched_and_what_fails_on_another_node() {
+fn tables_show_what_fails_on_another_node() {
     let finding = json!({"code": "delivery-failing", "parameters": {"subscriber": "mail"}});
     let items = ["mail", "bill"].map(|name| json!({"name": name, "state": "idle"}));
-    let all = json!({"items": items, "findings": [finding], "sagas": [{"matched": "cents: 7"}]});
+    let all = json!({"items": items, "findings": [finding]});
     let url = serve(all, Value::Null);
-    for (command, shown) in [
-        ("subscribers list", "delivery-failing"),
-        ("subscribers list", "not-on-this-node"),
-        ("history find 7", "cents: 7"),
-    ] {
+    for (command, shown) in
+        [("subscribers list", "delivery-failing"), ("subscribers list", "not-on-this-node")]
+    {
         let arguments = Vec::from_iter(command.split(' ').chain(["--at", &url]));
         let output = catga(&arguments, Path::new("unused"));
         assert!(String::from_utf8_lossy(&output.stdout).contains(shown), "{output:?}");
     }
 }
 
+/// A page of `history find` that has found nothing, except for `fields`.
+fn page(fields: Value) -> Value {
+    let empty = json!({"streams": [], "sagas": [], "sends": [], "events": [], "complete": false, "examined": 0});
+    with(empty, fields)
+}
+
+fn with(mut object: Value, fields: Value) -> Value {
+    for (name, value) in fields.as_object().expect("fields") {
+        object[name] = value.clone();
+    }
+    object
+}
+
+fn saga(key: &str) -> Value {
+    json!({
+        "command": "place", "key": key, "state": "waiting", "began": "2026-11-21T09:30:00Z", "version": 1,
+        "actions": [], "awaits": [],
+    })
+}
+
+fn order() -> Value {
+    json!({"stream": "order/7", "version": 1, "event": "placed", "at": "2026-11-21T09:30:00Z", "position": "p"})
+}
+
+#[test]
+fn a_table_shows_what_has_matched_also_in_the_reply_of_a_later_release() {
+    let saga = with(saga("a"), json!({"matched": "cents: 7", "state": "dreaming", "mood": "calm"}));
+    let found = page(json!({"sagas": [saga]}));
+    let url = serve(found.clone(), Value::Null);
+    let arguments = ["history", "find", "7", "--at", &url];
+    let output = catga(&arguments, Path::new("unused"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("cents: 7"), "{output:?}");
+    assert_eq!(json_of(&arguments, Path::new("unused")), found);
+}
+
 #[test]
 fn a_search_goes_on_from_a_stream_to_its_saga() {
-    let order = json!([{"stream": "order/7"}]);
-    let first = json!({"streams": order, "events": [], "examined": 5, "next": "9_9"});
-    let url = serve(first, json!({"sagas": [{"key": "a"}], "events": order, "examined": 1}));
+    let first = page(json!({"streams": [order()], "examined": 5, "next": "9_9"}));
+    let url = serve(first, page(json!({"sagas": [saga("a")], "events": [order()], "examined": 1})));
     assert_eq!(
         json_of(&["history", "find", "7", "--at", &url], Path::new("unused")),
-        json!({"streams": [{"stream": "order/7"}], "sagas": [{"key": "a"}], "events": [], "examined": 6})
+        page(json!({"streams": [order()], "sagas": [saga("a")], "events": [], "examined": 6}))
     );
 }
 
 #[test]
 fn a_search_goes_on_while_sagas_are_left_although_it_has_skipped_all_so_far() {
     for (next, key) in [("9_9", json!("a")), ("0_9/remind_7", Value::Null)] {
-        let first = json!({"streams": [{"stream": "order/7"}], "examined": 0, "next": next});
-        let url = serve(first, json!({"sagas": [{"key": "a"}], "events": [], "examined": 1}));
+        let first = page(json!({"streams": [order()], "examined": 0, "next": next}));
+        let url = serve(first, page(json!({"sagas": [saga("a")], "examined": 1})));
         let found = json_of(&["history", "find", "7", "--at", &url], Path::new("unused"));
         assert_eq!(found["sagas"][0]["key"], key, "{next}");
     }
@@ -65,8 +97,8 @@ fn a_search_goes_on_while_sagas_are_left_although_it_has_skipped_all_so_far() {
 
 #[test]
 fn a_saga_with_the_key_does_not_hide_the_other_matches() {
-    let short = json!({"sagas": [{"key": "450"}], "next": "start"});
-    let whole = json!({"sagas": [{"key": "450"}, {"key": "a"}], "correlated": {"position": "p"}});
+    let short = page(json!({"sagas": [saga("450")], "next": "start"}));
+    let whole = page(json!({"sagas": [saga("450"), saga("a")], "correlated": order()}));
     let url = serve(short, whole.clone());
     assert_eq!(json_of(&["history", "find", "450", "--at", &url], Path::new("unused")), whole);
 }
