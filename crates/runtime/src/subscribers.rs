@@ -41,7 +41,8 @@
 //! # Modules
 //!
 //! - [`subscription`] is one subscriber or bridge on this node, with its options and its status.
-//! - [`subscriptions`] is the list of them, which the node starts and asks for their status.
+//! - [`subscriptions`] is the list of them, which the node starts, asks for their status, and stops when it *drains*
+//!   (shuts down gracefully).
 //! - [`delivery`] runs subscribers, and contains the owner's main loop.
 //! - [`cursors`] keeps the progress of a subscriber, and records it in the journal.
 //! - [`dead_letters`] keeps the failed and the parked events, and schedules retries.
@@ -50,7 +51,6 @@
 //! - [`bridges`] connects to other systems: an outbox publishes events, and an inbox turns messages into commands.
 //! - [`backlog`] finds out how long the oldest event of each subscriber has waited.
 //! - [`part`] connects the subscribers to the health of the node, and to the phases of its shutdown.
-//! - [`shutdown`] stops the subscribers when the node *drains*, which means that it shuts down gracefully.
 
 mod backlog;
 pub(crate) mod bridges;
@@ -60,7 +60,6 @@ pub(crate) mod delivery;
 pub(crate) mod each_node;
 pub(crate) mod part;
 pub(crate) mod renames;
-mod shutdown;
 mod subscription;
 mod subscriptions;
 
@@ -74,7 +73,7 @@ pub use self::cursors::reader::{Delivered, EventReader};
 pub(crate) use self::dead_letters::admin::SubscriberAdmin;
 pub(crate) use self::dead_letters::wanted::is_failure_wanted;
 pub(crate) use self::delivery::ephemeral::TimeLimited;
-pub(crate) use self::delivery::interruption::apply_pauses;
+pub(crate) use self::delivery::pause::apply_pauses;
 pub use self::each_node::cursor_store::CursorStore;
 pub use self::renames::ownerless::OwnerlessSubscriber;
 pub(crate) use self::renames::ownerless::recorded_subscribers;

@@ -147,7 +147,8 @@ impl<'n> Tenants<'n> {
     }
 
     /// The tenants of the effects after `after` and up to `upto`. `None` if one of those effects may concern all
-    /// tenants: it has no event, or an event without a tenant or of a shared stream. Also if they cannot be read at once.
+    /// tenants: it has no event, or an event without a tenant or of a shared stream. Also if they cannot be read at
+    /// once.
     #[doc(hidden)]
     pub async fn active(&self, after: Offset, upto: Offset) -> Option<BTreeSet<Arc<str>>> {
         if !self.0.streams.tenants.are_separate() {

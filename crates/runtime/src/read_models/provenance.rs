@@ -508,7 +508,7 @@ impl Provenance {
 
     /// Replaces the view's doubt by the one with this [key](Doubt::key). Does nothing if the program accepts the new
     /// doubt.
-    pub(crate) fn set_doubt(&self, key: String) {
+    fn set_doubt(&self, key: String) {
         let mut doubt = self.doubt.lock();
         if doubt.as_ref() != Some(&key) && !self.accepts(&key) {
             tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {key}");

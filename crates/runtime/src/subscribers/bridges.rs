@@ -6,7 +6,6 @@
 //!
 //! - [`outbox`] maps events to messages, and publishes them in order.
 //! - [`inbox`] reads a queue, a topic or a table, and runs the command of each message.
-//! - [`subscriptions`] wraps each bridge in the `Subscription` through which the node runs it.
 //! - [`cloud_event`] writes and reads the CloudEvents attributes of a message.
 //! - [`monitor`] tracks the outages and the backlog of a bridge, and lets an operator skip a failing message.
 
@@ -16,7 +15,6 @@ mod fuzz;
 pub(crate) mod inbox;
 mod monitor;
 pub(crate) mod outbox;
-mod subscriptions;
 
 use std::time::Duration;
 

@@ -26,7 +26,7 @@
 //!
 //! - [`declarations`] has the renames and retirements that the program declares.
 //! - [`releases`] records the subscribers of each release in the journal.
-//! - [`start_check`] compares a starting release with those, and [`adoption`] records it.
+//! - [`start_check`] compares a starting release with those, and records it.
 //! - [`awaited_events`] keeps a subscriber from passing an event that only another release can deliver.
 //! - [`event_names`] records up to which offset a subscriber took each type of event.
 //!
@@ -45,7 +45,6 @@
 //! - [`past_cursors`] lets a method with `past_name = "mail"` continue at the cursor of `mail`.
 
 mod admin;
-mod adoption;
 pub(crate) mod awaited_events;
 pub(crate) mod declarations;
 pub(crate) mod event_names;

@@ -16,12 +16,15 @@ use tokio::sync::Notify;
 
 use super::SIGNALLED;
 use super::backlog::Backlog;
+use super::bridges::inbox::failed_message::FAILED;
+use super::bridges::{InboxTarget, OutboxTarget};
 use super::cursors::cursor::Cursor;
 use super::dead_letters::queue::DeadLetterQueue;
 use super::delivery::methods::Method;
 use super::delivery::owner::Owner;
 use super::delivery::pause::Skip;
-use super::delivery::target::SubscriptionTarget;
+use super::delivery::run::permanent;
+use super::delivery::target::{DeliveryError, DeliveryTarget, SubscriptionTarget};
 use super::delivery::window::Concurrency;
 use super::each_node::node_cursor::NodeCursor;
 use super::each_node::node_subscriber::NodeSubscriber;
@@ -30,7 +33,7 @@ use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
 use crate::command::lineage::Lineage;
 use crate::command::read_models::Views;
-use crate::{SubscriberState, SubscriberStatus};
+use crate::{Inbox, Outbox, People, SubscriberState, SubscriberStatus};
 
 /// One subscriber, outbox or inbox on this node.
 pub(crate) struct Subscription {
@@ -76,7 +79,7 @@ pub(crate) struct Subscription {
     pub(super) resumed: Notify,
     /// Whether the current event can be skipped, and whether an operator has asked to skip it.
     pub(super) skip: Mutex<Skip>,
-    /// Rises whenever the task must stop delivering. An operator's [pause](super::delivery::interruption) advances it
+    /// Rises whenever the task must stop delivering. An operator's [pause](super::delivery::pause) advances it
     /// to the offset at which the pause was recorded, and a shutdown advances it to [`DRAINING`](super::DRAINING).
     pub(super) interruptions: Watermark,
     /// Counts how often operators have asked to retry at once, without waiting for the backoff.
@@ -232,6 +235,161 @@ impl Subscription {
     /// incarnation.
     pub(super) fn origin(&self, event: &RecordedEvent) -> u64 {
         self.lineage.lock().incarnation_of(event.meta.position)
+    }
+
+    /// Adds the methods of `other`, which has the same name.
+    ///
+    /// # Errors
+    /// If the two differ in an option, or both take the same type of event.
+    pub(crate) fn add_methods(&mut self, other: Self) -> Result<(), String> {
+        if let Some(option) = self.first_differing_option(&other) {
+            return Err(format!(
+                "they differ in `{option}`; give each impl block the same options"
+            ));
+        }
+
+        let (SubscriptionTarget::Subscriber(own), SubscriptionTarget::Subscriber(added)) =
+            (&mut self.target, other.target)
+        else {
+            unreachable!("a service declares no bridge")
+        };
+        let is_taken = |new: &Method| own.iter().any(|method| method.event_type == new.event_type);
+        if added.iter().any(is_taken) {
+            return Err(format!("two of them take `{}`", other.events.join("`, `")));
+        }
+        own.extend(added);
+
+        // The lists are leaked, because a journal `Filter` needs static names. This happens only when the node is
+        // built.
+        self.events = [self.events, other.events].concat().leak();
+        self.categories = match [self.categories, other.categories] {
+            // An empty list means that the categories are unknown, which makes the combined list unknown too.
+            [[], _] | [_, []] => &[],
+            known => known.concat().leak(),
+        };
+        Ok(())
+    }
+
+    /// The name of the first option in which `other` differs from this subscription.
+    fn first_differing_option(&self, other: &Self) -> Option<&'static str> {
+        let streams = |subscription: &Self| {
+            subscription.concurrency.as_ref().map(|concurrency| concurrency.streams)
+        };
+        let takes_imported =
+            |subscription: &Self| subscription.methods().iter().any(|method| method.takes_imported);
+
+        let options = [
+            ("each", self.each == other.each),
+            ("from", self.from == other.from),
+            ("on_failure", self.on_failure == other.on_failure),
+            ("retry", self.retry == other.retry),
+            ("attempt_timeout", self.attempt_timeout == other.attempt_timeout),
+            ("concurrency", streams(self) == streams(other)),
+            ("imported_events", takes_imported(self) == takes_imported(other)),
+        ];
+        options.iter().find(|(_, agrees)| !agrees).map(|(option, _)| *option)
+    }
+
+    /// The methods of the subscriber. A bridge has none.
+    pub(crate) fn methods(&self) -> &[Method] {
+        if let SubscriptionTarget::Subscriber(methods) = &self.target { methods } else { &[] }
+    }
+
+    /// The method that takes `event`.
+    ///
+    /// Returns `None` if no method takes it, which can happen even though the event's name is in `self.events`. For
+    /// example, the method's event type may have been renamed, and another type may now use the old name.
+    ///
+    /// # Errors
+    /// If two methods take the event.
+    pub(crate) fn target_of(
+        &self,
+        event: &RecordedEvent,
+    ) -> Result<Option<&dyn DeliveryTarget>, DeliveryError> {
+        let targets = self.methods().iter().map(|method| &*method.target);
+        let mut takers = targets.filter(|target| target.takes(event));
+        match (takers.next(), takers.next()) {
+            (target, None) => Ok(target),
+            _ => Err(permanent(
+                "the event is upcast to the types of two methods, which would share one idempotency key; give one of \
+                 them a subscriber of its own",
+            )),
+        }
+    }
+
+    /// The option `or_else` of the method that takes `event`, if that method has one.
+    pub(super) fn follow_up_of(&self, event: &RecordedEvent) -> Option<&dyn DeliveryTarget> {
+        // If two methods take the event, it has reached neither of them.
+        self.target_of(event).ok()?;
+        self.methods().iter().find(|method| method.target.takes(event))?.follow_up.as_deref()
+    }
+
+    /// The past name of the method that takes `event`, if that method has one.
+    pub(crate) fn past_name_of(&self, event: &RecordedEvent) -> Option<&'static str> {
+        let mut renamed = self.methods().iter().filter(|method| method.past_name.is_some());
+        renamed.find(|method| method.target.takes(event))?.past_name
+    }
+
+    /// The names under which the subscriber may have a cursor: first its current name, then each past name once.
+    pub(crate) fn cursor_names(&self) -> Vec<&'static str> {
+        let mut names = vec![self.name];
+        for past_name in self.methods().iter().filter_map(|method| method.past_name) {
+            if !names.contains(&past_name) {
+                names.push(past_name);
+            }
+        }
+        names
+    }
+
+    /// Subscribes an outbox to the events that it publishes.
+    pub(crate) fn of_outbox(outbox: Outbox, people: People) -> Self {
+        let name = outbox.name;
+        let from = outbox.from;
+        let events = outbox.event_names();
+        let target = SubscriptionTarget::Outbox(Box::new(OutboxTarget::new(outbox, people)));
+        Self { from, ..Self::of(name, Each::Cluster, events, target) }
+    }
+
+    /// An inbox records each failed message as an event. This subscribes the inbox to those events, so that it can make
+    /// dead letters of them.
+    pub(crate) fn of_inbox(inbox: Inbox) -> Self {
+        let name = inbox.name;
+        let target = SubscriptionTarget::Inbox(Box::new(InboxTarget::new(inbox)));
+        // Use `Pass`, so that a dead letter does not block the later events of its stream: all failed messages of an
+        // inbox share one stream.
+        Self { on_failure: OnFailure::Pass, ..Self::of(name, Each::Cluster, &[FAILED], target) }
+    }
+
+    pub(crate) fn is_inbox(&self) -> bool {
+        self.target.inbox().is_some()
+    }
+
+    /// True if an outbox, or any method of a subscriber, has the option `imported_events`.
+    pub(crate) fn takes_imported_events(&self) -> bool {
+        match &self.target {
+            SubscriptionTarget::Subscriber(methods) => {
+                methods.iter().any(|method| method.takes_imported)
+            }
+            SubscriptionTarget::Outbox(outbox) => outbox.publishes_imported(),
+            SubscriptionTarget::Inbox(_) => false,
+        }
+    }
+
+    /// The subscriber's own cursor, followed by those of its past names. Empty if the node stores no cursors.
+    pub(crate) fn node_cursors(&self) -> &[Arc<NodeCursor>] {
+        self.node_cursors.get().map_or(&[], Vec::as_slice)
+    }
+
+    /// The cursor under the subscriber's own name. `None` if the node stores no cursors.
+    pub(crate) fn own_node_cursor(&self) -> Option<&Arc<NodeCursor>> {
+        self.node_cursors().first()
+    }
+
+    /// The cursor that tracks the events of a method with this `past_name`: the cursor of the past name if this node
+    /// has one, and otherwise the subscriber's own.
+    pub(crate) fn node_cursor_of(&self, past_name: Option<&str>) -> Option<&Arc<NodeCursor>> {
+        let mut cursors = self.node_cursors().iter();
+        cursors.find(|cursor| Some(cursor.key.subscriber) == past_name).or(self.own_node_cursor())
     }
 }
 

@@ -1,21 +1,38 @@
-//! The list of all subscribers, outboxes and inboxes of a node. It starts their tasks and reports their status.
+//! The list of all subscribers, outboxes and inboxes of a node. It starts, reports and stops their tasks.
+//!
+//! # Shutdown
+//!
+//! Subscribers stop in groups. The cluster-wide subscribers (`each = "cluster"`) go first, so that their cursors are
+//! recorded before another node takes them over. The node subscribers (`each = "node"`) go last, so that they still get
+//! the latest events. If the program has sagas, the node subscribers that store a cursor stop earlier, since their
+//! deliveries may call a saga.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_host::{Host, Task, timeout};
+use catga_host::{BoxFuture, Host, Task, timeout};
 use catga_journal::Journal;
-use catga_vocabulary::{Fault, Offset};
+use catga_vocabulary::{Each, Fault, Offset, StreamName};
 
-use super::delivery::interruption;
+use super::cursors::reader::{EventReader, progress_from_status};
+use super::cursors::records::RecordKeys;
+use super::dead_letters::overflow::{ALL, read_with_overflow};
+use super::dead_letters::requests::latest_discards;
+use super::delivery::pause::follow_pauses;
+use super::delivery::target::SubscriptionTarget;
 use super::each_node::cursor_store::CursorStore;
 use super::each_node::node_cursors::{self, NodeCursors};
 use super::renames::declarations::Declarations;
-use super::renames::ownerless::ForeignCursors;
+use super::renames::ownerless::{ForeignCursors, OwnerlessSubscriber, runs_on_balanced_node};
 use super::renames::ownerless_files::OwnerlessFiles;
-use super::{SIGNALLED, Subscription, backlog};
+use super::{DRAINING, SIGNALLED, Subscription, backlog};
+use crate::base::context::NodeContext;
 use crate::base::failure_events::is_failure_event;
+use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
+use crate::command::catalog::Handlers;
+use crate::command::lineage::Lineage;
 use crate::{Finding, SubscriberStatus};
 
 /// How long the start of a node waits for the cursors of new subscribers.
@@ -99,8 +116,8 @@ impl Subscriptions {
         let follow_foreign = self.foreign.clone().follow(commands.clone(), cluster_wide);
         tasks.push(host.spawn("foreign-cursors", Box::pin(follow_foreign)));
 
-        let follow_pauses = interruption::follow_pauses(commands.clone(), self.all.clone());
-        tasks.push(host.spawn("pauses", Box::pin(follow_pauses)));
+        let pauses = follow_pauses(commands.clone(), self.all.clone());
+        tasks.push(host.spawn("pauses", Box::pin(pauses)));
 
         if !self.all.is_empty() {
             let follow_backlogs = backlog::follow(commands.clone(), self.all.clone());
@@ -192,5 +209,171 @@ impl Subscriptions {
 
     pub(super) fn cluster_wide(&self) -> impl Iterator<Item = &Arc<Subscription>> + Clone {
         self.all.iter().filter(|subscription| subscription.is_cluster_wide())
+    }
+
+    /// Holds the journal if the database of an inbox has gone back. Returns a task for the later checks of each.
+    pub(crate) async fn check_databases(
+        &self,
+        commands: &Arc<Commands>,
+    ) -> Result<Vec<BoxFuture<'static, ()>>, Fault> {
+        let mut watches = Vec::new();
+        let mut tasks = Vec::<BoxFuture<'static, ()>>::new();
+        for subscription in &self.all {
+            let SubscriptionTarget::Inbox(target) = &subscription.target else { continue };
+            let Some(watch) = &target.database else { continue };
+            target.inbox.check_database(commands).await?;
+            watches.push(watch.clone());
+
+            let subscription = subscription.clone();
+            let commands = commands.clone();
+            tasks.push(Box::pin(async move {
+                if let SubscriptionTarget::Inbox(target) = &subscription.target {
+                    target.keep_checking(&commands).await;
+                }
+            }));
+        }
+        commands.pauses.databases.get_or_init(|| watches);
+        Ok(tasks)
+    }
+
+    /// Gives the inboxes the node's handlers, once the node has started. No inbox takes a message before this call.
+    pub(crate) fn start_inboxes(&self, handlers: &Arc<Handlers>) {
+        for subscription in &self.all {
+            if let SubscriptionTarget::Inbox(target) = &subscription.target {
+                // `set` fails only on a second call, and a node starts once.
+                let _ = target.handlers.set(handlers.clone());
+                target.inbox.add_table_to(&handlers.commands.command_tables);
+            }
+        }
+    }
+
+    /// Makes the subscriber `name` retry at once, instead of waiting for its backoff to end.
+    pub(crate) fn wake(&self, name: &str) {
+        if let Some(subscription) = self.get(name) {
+            subscription.wakes.advance(subscription.wakes.get().next());
+        }
+    }
+
+    /// Reads the lineage and copies it to each subscriber. Call this before the subscribers run. The first start after
+    /// a restore also adds that restore to the lineage.
+    ///
+    /// A delivery's idempotency key depends on the incarnation in which its event was recorded. The lineage says which
+    /// one that was, so an event from before a restore is delivered with the same key as before.
+    pub(crate) async fn resume_lineage(
+        &self,
+        commands: &Commands,
+        data_dir: Option<&Path>,
+    ) -> Result<(), Fault> {
+        let mut lineage = Lineage::read(&*commands.node.journal).await?;
+
+        // Do not record the restore if this node's release is too old to read the journal's events. Such a node
+        // delivers no events anyway.
+        if let Some(dir) = data_dir
+            && commands.releases.outdated().is_none()
+        {
+            lineage.record_restore(commands, dir).await?;
+        }
+
+        for subscription in &self.all {
+            subscription.lineage.lock().clone_from(&lineage);
+        }
+        Ok(())
+    }
+
+    /// Reads the current progress of each subscriber that takes events.
+    pub(crate) async fn readers(&self, node: &NodeContext) -> Result<Vec<EventReader>, Fault> {
+        let mut readers = Vec::new();
+        for subscription in self.all.iter().filter(|subscription| !subscription.events.is_empty()) {
+            let name = subscription.name;
+            let recorded = match subscription.each {
+                Each::Node => None,
+                _ => read_with_overflow(&*node.journal, name, ALL, usize::MAX).await?,
+            };
+            let progress = match recorded {
+                Some(recorded) => recorded.progress,
+                None => progress_from_status(subscription),
+            };
+            let discarded = latest_discards(&*node.journal, name).await?;
+            readers.push(EventReader { name, events: subscription.events, progress, discarded });
+        }
+        Ok(readers)
+    }
+
+    /// The name of the subscriber whose cursor has the key `key`; `None` for any other key.
+    pub(crate) fn of_cursor(key: &StreamName) -> Option<String> {
+        RecordKeys::subscriber_of(key)
+    }
+
+    /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
+    pub(crate) fn runs_on_any_node(&self, name: &str, commands: &Commands) -> bool {
+        self.has_cluster_wide(name) || runs_on_balanced_node(commands, name)
+    }
+
+    /// For each subscriber with `each = "cluster"`: its kind, its name, and the key of the record with its cursor.
+    pub(crate) fn cursor_keys(&self) -> impl Iterator<Item = (WorkKind, &str, StreamName)> {
+        self.cluster_wide().map(|subscription| {
+            let kind = match subscription.target {
+                SubscriptionTarget::Subscriber(_) => WorkKind::Subscriber,
+                SubscriptionTarget::Inbox(_) => WorkKind::Inbox,
+                SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
+            };
+            (kind, subscription.name, RecordKeys::of(subscription.name).cursor)
+        })
+    }
+
+    /// The findings about ownerless subscribers.
+    pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
+        // Only the leader reports ownerless cursors in the journal. Without balanced execution it runs all cluster-wide
+        // subscribers, so a subscriber that is missing only on a follower is not ownerless.
+        let mut ownerless = self.foreign.subscribers.lock().clone();
+        ownerless.retain(|foreign| {
+            commands.node.leads() && !self.runs_on_any_node(&foreign.name, commands)
+        });
+        self.add_ownerless_on_disk(&mut ownerless);
+        ownerless.iter().map(OwnerlessSubscriber::finding).collect()
+    }
+
+    /// Adds the ownerless subscribers with `each = "node"`. Such subscribers never have dead letters.
+    pub(super) fn add_ownerless_on_disk(&self, ownerless: &mut Vec<OwnerlessSubscriber>) {
+        let Some(files) = &self.ownerless_files else { return };
+        for name in files.names() {
+            let each = Each::Node;
+            ownerless.push(OwnerlessSubscriber { name, each, dead_letters: 0, parked: 0 });
+        }
+    }
+
+    /// Stops the cluster-wide subscribers after their current delivery, and waits until their cursors are recorded.
+    pub(crate) async fn stop_owned(&self) {
+        self.stop(Subscription::is_cluster_wide).await;
+    }
+
+    /// Stops the node subscribers after their current delivery.
+    pub(crate) async fn stop_node_subscribers(&self) {
+        self.stop(|subscription| !subscription.is_cluster_wide()).await;
+    }
+
+    /// Stops the node subscribers that store a cursor. They can stop early, since they get the remaining events after
+    /// a restart.
+    pub(crate) async fn stop_durable_node_subscribers(&self) {
+        self.stop(|subscription| subscription.node_cursors.get().is_some()).await;
+    }
+
+    /// Makes the cursors of the stopped node subscribers durable.
+    pub(crate) async fn finish(&self, host: &Arc<dyn Host>) {
+        self.cursors.finish(host).await;
+    }
+
+    /// Stops each subscription for which `must_stop` is true, and waits until their tasks have ended.
+    async fn stop(&self, must_stop: fn(&Subscription) -> bool) {
+        let stopping: Vec<_> =
+            self.all.iter().filter(|subscription| must_stop(subscription)).collect();
+
+        // All are signalled before the first wait, so that they finish their deliveries in parallel.
+        for subscription in &stopping {
+            subscription.interruptions.advance(DRAINING);
+        }
+        for subscription in &stopping {
+            subscription.ended.reach(SIGNALLED).await;
+        }
     }
 }

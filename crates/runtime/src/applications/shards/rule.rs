@@ -152,16 +152,6 @@ impl Rule {
     }
 }
 
-impl Shards {
-    /// The number of the one shard that admits `stream`. `None` if the stream is undeclared, if each shard has its own,
-    /// or if no shard has its key.
-    pub(crate) fn owner_of_stream(&self, stream: &StreamName) -> Option<usize> {
-        let stream = KeyOfStream::new(stream.as_str())?;
-        let shard_key = self.sharded(stream.part())?.shard_key(&stream.key)?;
-        self.placement.number_of(&shard_key)
-    }
-}
-
 impl ShardRule for Rule {
     fn names(&self) -> Vec<String> {
         self.shards.applications().to_vec()

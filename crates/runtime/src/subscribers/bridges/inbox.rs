@@ -7,17 +7,16 @@
 //! may store a message twice in a topic, so the id of a topic's message is stored too, if it has one.
 //!
 //! The path of one message:
-//! - [`intake`] runs on the one node that runs the inbox (its *owner*), and starts the reader for the kind of source.
+//! - [`intake`] runs on the one node that runs the inbox (its *owner*), and reads a queue or a topic.
 //! - [`attempts`] takes a message from a reader, and retries it until its command or its failure is recorded.
-//! - [`mapping`] turns the message into a command, and [`tenant`] finds the tenant for which it acts.
+//! - [`mapping`] turns the message into a command, and finds the tenant for which it acts.
 //! - [`message_key`] recognizes a message that is delivered again.
 //! - [`message_effect`] runs the command, and commits the effect.
 //!
-//! The readers of the three kinds of source, which all connect and reconnect through [`connection`]:
-//! - [`queue_intake`] reads a queue, one message at a time, and acknowledges each once its effect is recorded.
-//! - [`topic_intake`] finds the partitions of a topic, and [`partition`] reads one of them. [`partition_record`] is the
-//!   stored position in a partition, and [`former_bookmarks`] are earlier positions, kept in case the brokers' address
-//!   was wrong. [`offsets_ahead`] carries the positions over to a renamed inbox.
+//! The sources, which all connect and reconnect through [`connection`]:
+//! - [`partition`] reads one partition of a topic. [`partition_record`] is the stored position in a partition, and
+//!   [`former_bookmarks`] are earlier positions, kept in case the brokers' address was wrong. [`offsets_ahead`] carries
+//!   the positions over to a renamed inbox.
 //! - [`table_intake`] reads the table of commands in the program's own database, and [`attempt_limit`] bounds how many
 //!   rows run at once. [`database_check`] notices a restore of that database, and [`waiting_rows`] reports
 //!   rows that this release cannot read. [`row_options`] applies the delay, the name and the limit of a row, and
@@ -43,15 +42,12 @@ mod message_key;
 pub(super) mod offsets_ahead;
 mod partition;
 mod partition_record;
-mod queue_intake;
 mod rerun;
 pub(super) mod row_cipher;
 mod row_options;
 pub(crate) mod subscriber;
 mod table_backlog;
 pub(super) mod table_intake;
-mod tenant;
-mod topic_intake;
 mod waiting_rows;
 
 use std::collections::BTreeMap;
@@ -63,8 +59,7 @@ use catga_broker::{BrokerMessage, Consumer, Source};
 use catga_vocabulary::{Command, Retry, SendPolicy, StreamName};
 
 use self::intake::RunIntake;
-use self::mapping::CommandMapping;
-use self::tenant::MapTenant;
+use self::mapping::{CommandMapping, MapTenant};
 use super::MapError;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
@@ -339,7 +334,7 @@ impl Inbox {
 
     /// Adds the source to `tables` if it is the program's own database. When the journal does not know a saga, the node
     /// searches these tables: the saga's command may still be waiting there as a row.
-    pub(super) fn add_table_to(&self, tables: &CommandTables) {
+    pub(crate) fn add_table_to(&self, tables: &CommandTables) {
         if let Source::Queue(queue) = &self.source
             && self.is_own_database
         {

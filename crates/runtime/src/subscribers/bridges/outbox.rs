@@ -47,7 +47,7 @@ use crate::{People, StartFault};
 pub struct Outbox {
     pub(crate) name: &'static str,
     /// Where the outbox begins if the journal has no cursor for it yet.
-    pub(super) from: StartFrom,
+    pub(crate) from: StartFrom,
     publishes_imported: bool,
     destination: Box<dyn Destination>,
     /// The name of the application, for the attribute `source` of each message.
@@ -194,7 +194,7 @@ impl Outbox {
     /// All names, current and former, under which the journal may have the outbox's events.
     ///
     /// The slice is leaked, since the filters of the journal need `'static` names. That happens once per node start.
-    pub(super) fn event_names(&self) -> &'static [&'static str] {
+    pub(crate) fn event_names(&self) -> &'static [&'static str] {
         let mut names = Vec::new();
         for mapping in &self.mappings {
             names.extend_from_slice(mapping.names);

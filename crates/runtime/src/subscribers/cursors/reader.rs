@@ -3,15 +3,11 @@
 //! Nothing is recorded for a single delivery. So the answer is derived from the subscriber's cursor, its queue of
 //! failed events, and the latest requests to discard a dead letter.
 
-use catga_vocabulary::{Each, Fault, Offset, StreamName};
+use catga_vocabulary::{Offset, StreamName};
 
 use super::cursor::{Cursor, EventPosition};
 use super::progress::SubscriberProgress;
-use super::records::RecordKeys;
-use crate::base::context::NodeContext;
-use crate::subscribers::dead_letters::overflow::{ALL, read_with_overflow};
-use crate::subscribers::dead_letters::requests::latest_discards;
-use crate::subscribers::{Subscription, Subscriptions};
+use crate::subscribers::Subscription;
 
 /// A subscriber with its progress at one moment. For `each = "node"`, that is the progress on this node.
 #[derive(Debug)]
@@ -20,9 +16,9 @@ pub struct EventReader {
     pub name: &'static str,
     /// The names of the events that the subscriber takes.
     pub events: &'static [&'static str],
-    progress: SubscriberProgress,
+    pub(crate) progress: SubscriberProgress,
     /// The dead letters that operators have recently discarded.
-    discarded: Vec<EventPosition>,
+    pub(crate) discarded: Vec<EventPosition>,
 }
 
 /// The state of one event at one subscriber.
@@ -75,35 +71,9 @@ impl EventReader {
     }
 }
 
-impl Subscriptions {
-    /// Reads the current progress of each subscriber that takes events.
-    pub(crate) async fn readers(&self, node: &NodeContext) -> Result<Vec<EventReader>, Fault> {
-        let mut readers = Vec::new();
-        for subscription in self.all.iter().filter(|subscription| !subscription.events.is_empty()) {
-            let name = subscription.name;
-            let recorded = match subscription.each {
-                Each::Node => None,
-                _ => read_with_overflow(&*node.journal, name, ALL, usize::MAX).await?,
-            };
-            let progress = match recorded {
-                Some(recorded) => recorded.progress,
-                None => progress_from_status(subscription),
-            };
-            let discarded = latest_discards(&*node.journal, name).await?;
-            readers.push(EventReader { name, events: subscription.events, progress, discarded });
-        }
-        Ok(readers)
-    }
-
-    /// The name of the subscriber whose cursor has the key `key`; `None` for any other key.
-    pub(crate) fn of_cursor(key: &StreamName) -> Option<String> {
-        RecordKeys::subscriber_of(key)
-    }
-}
-
 /// The progress of a subscriber that has no cursor in the journal. The cursor comes from the subscriber's status, which
 /// does not say where the subscriber began.
-pub(super) fn progress_from_status(subscription: &Subscription) -> SubscriberProgress {
+pub(crate) fn progress_from_status(subscription: &Subscription) -> SubscriberProgress {
     let mut progress = SubscriberProgress::beginning(Offset::ZERO);
     progress.cursor = Cursor::at(subscription.status.lock().cursor);
     progress.coverage.began = None;

@@ -7,34 +7,35 @@
 //! Every effect writes the record of the cursor, on condition that this record is unchanged since the owner last wrote
 //! or read it. This *fences* an owner that has been replaced: the journal rejects its effects.
 //!
-//! - [`acquisition`] creates the [`Recorder`] at the start of an *epoch*, a period in which this node is the owner.
-//! - [`status`] copies the progress to the status that operators see.
-
-mod acquisition;
-mod status;
+//! A [`Recorder`] is created at the start of an *epoch*, a period in which this node is the owner. It adapts the
+//! progress to the running release, since in the last owner's release the subscriber may have taken other events or had
+//! other names. It also copies the progress to the status that operators see.
 
 use std::time::Duration;
 
 use catga_engine::Verdict;
 use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::{
-    Context, Fault, Message, NewEvent, Offset, OnFailure, RecordedEvent, Timestamp,
+    Context, Fault, FaultCode, Message, NewEvent, Offset, OnFailure, RecordedEvent, Timestamp,
 };
 
 use super::cursor::{EventPosition, ProcessedRange};
-use super::progress::SubscriberProgress;
+use super::progress::{SubscriberProgress, read_progress};
 use super::records::RecordKeys;
+use crate::SubscriberState;
 use crate::base::failure_events::{DeliveryFailed, failure_event};
+use crate::base::race::race;
 use crate::base::work_error::WorkError;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
 use crate::command::jobs::Cause;
+use crate::command::lineage::Lineage;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
-use crate::subscribers::is_failure_wanted;
 use crate::subscribers::renames::event_names::EventNames;
 use crate::subscribers::renames::past_cursors::PastCursors;
+use crate::subscribers::{SIGNALLED, is_failure_wanted};
 
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many. An
 /// outbox may repeat more, since it checks this limit only between its calls to the broker.
@@ -331,5 +332,124 @@ impl<'o> Recorder<'o> {
         self.record_at = None;
         self.past.adopt(offset);
         self.update_status();
+    }
+
+    /// Reads the progress of the subscriber. If it has no cursor yet, records the first one. A subscriber with
+    /// `from = "now"` then begins after `head_at_start`, the head of the journal when this node started.
+    pub(crate) async fn acquire(
+        owner: &'o Owner,
+        head_at_start: Offset,
+    ) -> Result<Self, StopReason> {
+        let Owner { subscription, commands, work, .. } = owner;
+        let journal = &*commands.node.journal;
+
+        // This node first applies everything that was acknowledged, which includes the last cursor of the former owner.
+        let head = race(owner.stopped(), Box::pin(commands.node.linearizable_head())).await??;
+        let is_open = race(owner.stopped(), journal.applied().reach(head.offset)).await?;
+        if !is_open {
+            return Err(StopReason::JournalClosed);
+        }
+
+        // Read the lineage (the list of the journal's restores) again. The copy from the node's start may lack a
+        // restore, if this node joined the cluster before that restore was recorded.
+        let lineage = Lineage::read(journal).await?;
+        *subscription.lineage.lock() = lineage;
+
+        let recorded = loop {
+            match read_progress(journal, subscription.name).await {
+                // The records are unreadable, perhaps because their version is unknown. Pause, and read them again when
+                // an operator resumes the subscriber.
+                Err(fault) if fault.code() == FaultCode::Unreadable => {
+                    // The node's start waits for this signal. Give it now, so that the pause does not block the start.
+                    subscription.cursor_recorded.advance(SIGNALLED);
+                    let why = fault.message().to_owned();
+                    race(owner.stopped(), subscription.pause(work, why)).await?;
+                }
+                read => break read?,
+            }
+        };
+        let fence = recorded.as_ref().map(|recorded| recorded.cursor_at);
+        let is_first_owner = fence.is_none();
+        let progress = recorded.map(|recorded| recorded.progress).unwrap_or_else(|| {
+            SubscriberProgress::beginning(subscription.beginning(head_at_start).upto)
+        });
+
+        let mut recorder = Self {
+            owner,
+            recorded_upto: progress.cursor.upto,
+            progress,
+            names: EventNames::of(subscription),
+            past: PastCursors::default(),
+            keys: RecordKeys::of(subscription.name),
+            idle_until: head.offset,
+            fence,
+            unrecorded_events: 0,
+            record_at: None,
+        };
+
+        // Load the cursors of the methods' `past_name`s.
+        let stored_names = EventNames::read(journal, subscription.name).await?;
+        if let Some(join) = subscription.methods().iter().find_map(|method| method.join) {
+            join(&mut recorder, &stored_names).await?;
+        }
+        // If this release no longer takes some type of event, the events of that type up to `head` are still owed to
+        // the subscriber. Keep those types, so that the events are not skipped unnoticed.
+        if !is_first_owner {
+            recorder.names.inherit(&stored_names, head.offset);
+        }
+
+        if is_first_owner || recorder.names != stored_names || recorder.past.count() > 0 {
+            let writes = recorder.names.writes(subscription.name);
+            match recorder.record_with(writes, recorder.progress.clone()).await {
+                Err(StopReason::Fenced) if is_first_owner => {
+                    return Err(StopReason::BegunElsewhere);
+                }
+                recorded => recorded?,
+            }
+        }
+        Ok(recorder)
+    }
+
+    /// Shows in the status that this node delivers the events. Also signals that the subscriber's cursor is recorded,
+    /// which a starting node waits for.
+    pub(crate) fn announce(&self) {
+        let subscription = &self.owner.subscription;
+        subscription.cursor_recorded.advance(SIGNALLED);
+
+        let mut status = subscription.status.lock();
+        status.is_owner = true;
+        status.state = SubscriberState::Running;
+        // `update_status` takes the same lock.
+        drop(status);
+        self.update_status();
+    }
+
+    /// Copies the cursor and the counts of failed events to the status. Also shares the queue of those events, so that
+    /// operators' requests need not read it from the journal.
+    fn update_status(&self) {
+        let subscription = &self.owner.subscription;
+        *subscription.queue.lock() = self.progress.shared_queue();
+
+        let queue = self.progress.queue();
+        let dead_letters = queue.dead_letters().saturating_add(queue.overflowed());
+        let dead_times = queue.failed().filter(|event| !event.is_deferred).map(|event| event.at);
+        let dead_since = dead_times.chain(queue.overflows.iter().map(|it| it.since)).min();
+        let can_overflow = queue.overflow_room(&self.owner.commands.node.limits) > 0;
+        let staying = queue.entries.iter().filter(|entry| entry.parks || !can_overflow);
+        let staying = staying.filter_map(|entry| entry.dead_letter.as_ref());
+        let limited_letters = staying.filter(|event| !event.is_deferred).count();
+        let parked = queue.parked();
+        let deferred = queue.failed().filter(|event| event.is_deferred).count();
+        let last_deferred = queue.failed().rfind(|event| event.is_deferred);
+        let deferred_error = last_deferred.map(|event| event.last_error.clone());
+
+        let mut status = subscription.status.lock();
+        status.cursor = self.progress.cursor.upto;
+        status.dead_letters = dead_letters;
+        status.limited_letters = limited_letters;
+        status.dead_since = dead_since;
+        status.parked = parked;
+        status.deferred = deferred;
+        status.deferred_error = deferred_error;
     }
 }

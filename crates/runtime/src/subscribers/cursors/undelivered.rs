@@ -7,7 +7,6 @@ use super::cursor::EventPosition;
 use super::progress::{read_progress, read_queue};
 use super::reader::progress_from_status;
 use crate::base::race::yield_now;
-use crate::subscribers::delivery::target::SubscriptionTarget;
 use crate::subscribers::{PAGE, Subscription};
 
 /// The events after the cursor of one subscriber.
@@ -53,21 +52,6 @@ impl Subscription {
         }
         due.is_partial = after < head;
         Ok(due)
-    }
-
-    pub(crate) fn is_inbox(&self) -> bool {
-        self.target.inbox().is_some()
-    }
-
-    /// True if an outbox, or any method of a subscriber, has the option `imported_events`.
-    pub(crate) fn takes_imported_events(&self) -> bool {
-        match &self.target {
-            SubscriptionTarget::Subscriber(methods) => {
-                methods.iter().any(|method| method.takes_imported)
-            }
-            SubscriptionTarget::Outbox(outbox) => outbox.publishes_imported(),
-            SubscriptionTarget::Inbox(_) => false,
-        }
     }
 }
 

@@ -11,6 +11,7 @@ use catga_vocabulary::{Fault, FaultCode, Offset, Position};
 use super::overflow::read_with_overflow;
 use super::queue::DeadLetterQueue;
 use super::requests::{RecordedRequest, latest_discards, requests_after};
+use crate::HistoryCursor;
 use crate::base::context::{check_incarnation, unchanged};
 use crate::base::dead_letter::id::{EventId, LetterId};
 use crate::base::dead_letter::letter::Letter;
@@ -19,6 +20,7 @@ use crate::command::Commands;
 use crate::subscribers::Subscriptions;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::progress::RecordedProgress;
+use crate::subscribers::delivery::pause::Skip;
 
 /// Serves the requests of operators that concern subscribers, on any node.
 pub(crate) struct SubscriberAdmin<'a> {
@@ -190,5 +192,38 @@ impl SubscriberAdmin<'_> {
         let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
         let queue = subscription.queue.lock().upgrade();
         queue.is_some_and(|queue| queue.get(position).is_some_and(|failed| !failed.is_deferred))
+    }
+
+    /// Skips the event at which `subscriber` is paused, or whose attempt is postponed. False if there is no such event.
+    pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
+        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
+
+        // An outbox or an inbox retries failures in its own loop. Unless it is paused, pass the skip on to its monitor,
+        // which tracks the items that are being retried.
+        if let Some(monitor) = subscription.target.monitor()
+            && !subscription.is_paused()
+        {
+            return monitor.skip_retried();
+        }
+
+        let mut skip = subscription.skip.lock();
+        let is_possible = *skip != Skip::Impossible;
+        if is_possible {
+            *skip = Skip::Requested;
+            subscription.resumed.notify_one();
+        }
+        is_possible
+    }
+
+    /// Skips `event`. False unless `subscriber` is paused at exactly that event.
+    pub(crate) fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
+        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
+        subscription.end_pause(event, Skip::Requested)
+    }
+
+    /// Resumes `subscriber`, which then attempts `event` again. False unless it is paused at exactly that event.
+    pub(crate) fn resume_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
+        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
+        subscription.end_pause(event, Skip::Impossible)
     }
 }

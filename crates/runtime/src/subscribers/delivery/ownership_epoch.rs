@@ -25,28 +25,42 @@
 //! While it is delivering, the loop takes turns between four kinds of work: operators' requests, a due retry,
 //! *released* events, and new events. An event is released when the failed event that it has waited behind leaves the
 //! queue. [`Owner::run`] decides what follows the end of an epoch.
+//!
+//! New events are read a page at a time, and delivered in order. With a `concurrency`, the [window](super::window)
+//! delivers them.
+//!
+//! The owner keeps serving its queue of failed events during each wait. For example, a subscriber that is paused at an
+//! undecodable event still makes the retries that are due, and an operator can still discard its dead letters.
 
 use std::convert::Infallible;
 use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
-use catga_journal::{RecordWatch, Watermark};
-use catga_vocabulary::Offset;
+use catga_host::BoxFuture;
+use catga_journal::{Filter, Page, RecordWatch, Watermark};
+use catga_vocabulary::{Offset, RecordedEvent};
+use futures_util::FutureExt;
 
 use super::outcome::StopReason;
 use super::owner::Owner;
+use super::pause::{Skip, Skippable, resting};
 use super::target::SubscriptionTarget;
 use super::window::Lookahead;
 use crate::base::misses::MissCheck;
-use crate::base::race::race;
-use crate::subscribers::SIGNALLED;
-use crate::subscribers::bridges::inbox::subscriber::forget_settled;
+use crate::base::race::{race, unless, yield_now};
+use crate::base::work_error::WorkError;
+use crate::read_models::projections::is_outage_of_reads;
+use crate::subscribers::bridges::inbox::subscriber::{dead_letter_failed_message, forget_settled};
 use crate::subscribers::bridges::outbox::publishing::Publishing;
+use crate::subscribers::cursors::cursor::ProcessedRange;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
+use crate::subscribers::dead_letters::queue::FailedEvent;
 use crate::subscribers::dead_letters::retries::Retries;
 use crate::subscribers::renames::handover::take_over;
 use crate::subscribers::renames::turns;
+use crate::subscribers::{PAGE, SIGNALLED, WINDOW};
 
 /// One period in which this node owns a subscriber.
 pub(crate) struct OwnershipEpoch<'o> {
@@ -62,6 +76,15 @@ pub(crate) struct OwnershipEpoch<'o> {
     /// An operator can ask to retry failed events now. `Subscription::wakes` counts those requests, and this is how
     /// many of them have been handled.
     pub(super) served_wakes: Offset,
+}
+
+/// What has ended [`wait_for_work`].
+enum Wakeup {
+    /// The journal has applied a new effect.
+    Effect,
+    JournalClosed,
+    /// The deadline has come, an operator has asked to retry at once, or the `signal` argument is ready.
+    Other,
 }
 
 impl<'o> OwnershipEpoch<'o> {
@@ -208,7 +231,7 @@ impl<'o> OwnershipEpoch<'o> {
 
     /// Handles the requests of operators, and then makes a retry if one is due. It makes only one, so that retries
     /// alternate with new events.
-    pub(super) async fn serve_queue(&mut self) -> Result<(), StopReason> {
+    async fn serve_queue(&mut self) -> Result<(), StopReason> {
         self.handle_requests().await?;
 
         let wakes = self.owner.subscription.wakes.get();
@@ -223,5 +246,264 @@ impl<'o> OwnershipEpoch<'o> {
             Box::pin(self.retry(retry.position)).await?;
         }
         Ok(())
+    }
+
+    /// Delivers the page of events after the cursor, or waits if there are none.
+    ///
+    /// It may return before the end of the page. The main loop then calls it again, and it reads on from the cursor.
+    async fn deliver_page(&mut self) -> Result<(), StopReason> {
+        let owner = self.owner;
+        let after = self.recorder.progress.cursor.upto;
+
+        let mut limit = PAGE;
+        if let Some(publishing) = &mut self.publishing {
+            let is_connected = Box::pin(publishing.connect_early()).await?;
+            if !is_connected {
+                return Ok(());
+            }
+            limit = WINDOW;
+        }
+        if owner.journal().applied().get() <= after {
+            return self.wait_for_effects(after).await;
+        }
+
+        // Some ranges of events ahead of the cursor may be processed already, as after a handover. End the page where
+        // the first such range begins, so that the cursor can jump over it.
+        let end = self.recorder.progress.coverage.ahead.first().map(|range| range.after);
+        let Some(page) = self.read_page(after, end, limit).await? else { return Ok(()) };
+
+        // An outbox publishes the whole page at once. If that succeeds, the loop below skips every event, and only the
+        // final `reach` is left to do.
+        if let Some(publishing) = &mut self.publishing {
+            let is_complete =
+                Box::pin(publishing.publish_page(&mut self.recorder, &page.events)).await?;
+            if !is_complete {
+                if let Some((event, error)) = publishing.unreadable.take() {
+                    let passed = ProcessedRange::through(&event);
+                    Box::pin(self.pause_at(&event, passed, &error)).await?;
+                }
+                return Ok(());
+            }
+        }
+
+        for event in &page.events {
+            if !self.recorder.is_due(event) {
+                continue;
+            }
+            owner.check_active()?;
+            if self.recorder.full_reason().is_some() {
+                // Stop while the queue of retries and dead letters is full: if this event failed, it would not fit. The
+                // main loop waits for room.
+                return Ok(());
+            }
+
+            match &owner.subscription.target {
+                SubscriptionTarget::Inbox(inbox) => {
+                    Box::pin(dead_letter_failed_message(&mut self.recorder, inbox, event)).await?
+                }
+                _ => self.process(event, ProcessedRange::through(event), None).await?,
+            }
+            self.recorder.record_if_due().await?;
+        }
+        self.recorder.reach(page.upto).await
+    }
+
+    /// Reads a page of the subscriber's events after the offset `after`, and no further than the offset `end`.
+    ///
+    /// If the read fails, this waits until it is time to try again, and returns `None`. After a temporary fault it
+    /// waits for a backoff. Any other fault pauses the subscriber until an operator resumes it.
+    pub(super) async fn read_page(
+        &mut self,
+        after: Offset,
+        end: Option<Offset>,
+        limit: usize,
+    ) -> Result<Option<Page>, StopReason> {
+        let owner @ Owner { subscription, commands, work, .. } = self.owner;
+
+        // If the subscriber has dropped an event type in this release, the earlier events of that type must still be
+        // processed. The name of that type is read from the journal, but `Filter::Names` needs `'static` names. So in
+        // that case read all events, and filter them below.
+        let current_names = Filter::Names(subscription.events);
+        let has_former_names = self.recorder.names.owes_dropped_types_after(after);
+
+        let mut page = match subscription.read_page(commands, after, has_former_names, limit).await
+        {
+            Ok(page) => page,
+            Err(fault) if is_outage_of_reads(&fault) => {
+                owner.sleep(work.failed(&fault)).await?;
+                return Ok(None);
+            }
+            Err(fault) => {
+                // There is no event to skip in this pause, so its result ("was the event skipped?") is `false`.
+                let pause = subscription.pause(work, fault.to_string()).map(|()| false);
+                Box::pin(self.serve_queue_during(Box::pin(pause))).await?;
+                return Ok(None);
+            }
+        };
+
+        if has_former_names {
+            page.events.retain(|event| self.recorder.takes(event));
+        }
+        if let Some(end) = end {
+            page.upto = page.upto.min(end);
+            page.events.retain(|event| event.meta.position.offset <= end);
+        }
+
+        // Pause if the journal has forgotten events in this range that the subscriber should have got. A compaction
+        // removes the names of forgotten events, so `may_be_own` says whether those may have been for this subscriber.
+        // Here they cannot: the journal keeps a subscriber's events until its recorded cursor has passed them.
+        let may_be_own = async { false };
+        let wants =
+            |event: &RecordedEvent| current_names.wants(&event.name) && self.recorder.is_due(event);
+        let range = (after, page.upto);
+        let missed =
+            self.miss_check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
+        if let Some(why) = missed {
+            let pause = subscription.pause(work, why).map(|()| false);
+            Box::pin(self.serve_queue_during(Box::pin(pause))).await?;
+            return Ok(None);
+        }
+        Ok(Some(page))
+    }
+
+    /// Pauses at `event` until an operator decides, and returns true if the operator skips it. A skipped event becomes
+    /// a dead letter, and the range `passed` then counts as processed.
+    pub(super) async fn pause_at(
+        &mut self,
+        event: &RecordedEvent,
+        passed: ProcessedRange,
+        error: &str,
+    ) -> Result<bool, StopReason> {
+        let Owner { subscription, work, .. } = self.owner;
+        let pause = Box::pin(subscription.pause_at(work, event, error));
+        let is_skipped = self.serve_queue_during(pause).await?;
+        if is_skipped {
+            let next = self.recorder.progress.with(passed);
+            self.recorder.dead_letter(event, 1, error, next).await?;
+        }
+        Ok(is_skipped)
+    }
+
+    /// Awaits `pause` and returns its output, which is true if an operator has skipped an event.
+    ///
+    /// Meanwhile the owner handles operators' requests and retries failed events. That breaks no order, since the
+    /// events in the queue precede the event that has caused the pause.
+    async fn serve_queue_during(
+        &mut self,
+        mut pause: BoxFuture<'_, bool>,
+    ) -> Result<bool, StopReason> {
+        self.recorder.flush().await?;
+        let owner = self.owner;
+
+        // Start at zero, so that the first wait ends at once and requests from before the pause are handled too.
+        let mut seen = Offset::ZERO;
+        while self.recorder.progress.queue().has_failed_events() {
+            let retry_at = self.retries.next(&self.recorder).map(|retry| retry.due_at);
+            let task_ended = self.retries.finished();
+            let wakeup = wait_for_work(owner, seen, self.served_wakes, retry_at, task_ended);
+            match race(owner.stopped(), race(&mut pause, wakeup)).await? {
+                // The pause has ended first.
+                Err(is_skipped) => return Ok(is_skipped),
+                Ok(Wakeup::JournalClosed) => return Err(StopReason::JournalClosed),
+                Ok(Wakeup::Effect | Wakeup::Other) => seen = owner.journal().applied().get(),
+            }
+
+            // A node whose release is too old for the journal must deliver nothing. It stops serving the queue, and
+            // only waits for the end of the pause.
+            if Box::pin(owner.commands.releases.confirm_release()).await.is_err() {
+                break;
+            }
+            self.serve_queue().await?;
+        }
+        race(owner.stopped(), pause).await
+    }
+
+    /// Waits for something that may make room in the full queue: a retry, or an operator's request that is recorded
+    /// after the offset `seen`.
+    ///
+    /// If the queue has only dead letters and events that wait behind them, only an operator can make room. The
+    /// subscriber then shows as paused, with the reason `why`.
+    async fn wait_for_room(&mut self, why: String, seen: Offset) -> Result<(), StopReason> {
+        self.recorder.flush().await?;
+
+        let needs_operator = self.next_released().is_none()
+            && self.recorder.progress.queue().failed().all(|event| !event.is_deferred);
+        if needs_operator {
+            self.owner.subscription.pause_once(why);
+        }
+        self.wait_for_effects(seen).await
+    }
+
+    /// Waits for an effect after `seen`. The wait also ends when the cursor must be recorded, a retry is due, or an
+    /// attempt in a separate task has ended. It ends too when an operator hands another subscriber over to this one.
+    pub(super) async fn wait_for_effects(&mut self, seen: Offset) -> Result<(), StopReason> {
+        let owner @ Owner { subscription, work, .. } = self.owner;
+        if self.next_released().is_some() {
+            // Do not wait: some events are no longer blocked by a failed one, and are ready for delivery. Only let
+            // other tasks run.
+            yield_now().await;
+            return Ok(());
+        }
+
+        let retry_at = self.retries.next(&self.recorder).map(|retry| retry.due_at);
+        let deadline = self.recorder.record_at.into_iter().chain(retry_at).min();
+
+        // Also wake up on `resumed`, which announces a skip or a resume. A resume changes nothing here, since it cannot
+        // make room in a full queue. But its notification must be consumed, or it would end a later pause.
+        let signal = unless(subscription.resumed.notified(), self.retries.finished());
+        let signal = unless(self.handovers.changed(), signal);
+
+        // Some failures use up no attempt, such as a circuit breaker's failed trial call, so their event could be
+        // retried forever. During the wait, let an operator skip the last such event, which gives it up.
+        let queue = self.recorder.progress.queue();
+        let probe = self.retries.last_probe.and_then(|position| queue.get(position));
+        let probe = probe.filter(|failed| failed.is_deferred);
+        let skippable = probe.is_some().then(|| Skippable::new(&subscription.skip, Skip::Possible));
+
+        let wakeup = wait_for_work(owner, seen, self.served_wakes, deadline, signal);
+        let wakeup = race(owner.stopped(), resting(work, wakeup)).await?;
+
+        let is_skipped = skippable.is_some_and(Skippable::end);
+        if is_skipped
+            && let Some(probe) = probe.cloned()
+            && let Some(event) = Box::pin(probe.position.read(owner.journal())).await?
+        {
+            self.retries.forget(probe.position);
+            let error = WorkError::plain(probe.last_error);
+            let failed = FailedEvent::new(&event, probe.attempts + 1, &error, owner.wall_time());
+            let next = self.recorder.progress.clone();
+            Box::pin(self.set_aside(&event, failed, next)).await?;
+        }
+
+        match wakeup {
+            Wakeup::Effect => Ok(()),
+            Wakeup::JournalClosed => Err(StopReason::JournalClosed),
+            Wakeup::Other => self.recorder.record_if_due().await,
+        }
+    }
+}
+
+/// Waits until one of these happens: the journal applies an effect after `seen`, an operator asks to retry at once
+/// (`wakes` exceeds `served_wakes`), the `deadline` passes, or `signal` is ready.
+async fn wait_for_work(
+    owner: &Owner,
+    seen: Offset,
+    served_wakes: Offset,
+    deadline: Option<Duration>,
+    signal: impl Future,
+) -> Wakeup {
+    let node = &owner.commands.node;
+    node.journal.note_reader();
+    let signal = unless(owner.subscription.wakes.reach(served_wakes.next()), signal);
+    let effect = unless(signal, node.journal.applied().reach(seen.next()));
+
+    let reached = match deadline {
+        Some(deadline) => node.deadlines.by(deadline, effect).await.ok().flatten(),
+        None => effect.await,
+    };
+    match reached {
+        Some(true) => Wakeup::Effect,
+        Some(false) => Wakeup::JournalClosed,
+        None => Wakeup::Other,
     }
 }

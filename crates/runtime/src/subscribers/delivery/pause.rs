@@ -1,7 +1,7 @@
 //! Pauses a subscriber that cannot go on, until an operator resumes it or skips its event.
 //!
 //! For example, a subscriber pauses at an event that it cannot decode. This file also sets the other states that
-//! operators see, `Running` and `Retrying`. Pauses that an operator begins are in [`super::interruption`].
+//! operators see, `Running` and `Retrying`.
 //!
 //! The subscriber's task and the code that serves operators coordinate a skip through the shared state [`Skip`]:
 //!
@@ -12,16 +12,27 @@
 //! | `Possible`, `PausedAt` | an operator skips the event                           | `Requested`  |
 //! | `PausedAt`             | an operator resumes the subscriber at that very event | `Impossible` |
 //! | any                    | the pause or the wait ends                            | `Impossible` |
+//!
+//! # Pauses by operators
+//!
+//! All pauses by operators are stored in one journal record, which every node watches. When a subscriber is paused, the
+//! node that delivers its events stops as it would at a shutdown, and records the cursor. It then waits for the end of
+//! the pause, after which the failed events are retried at once.
 
 use std::mem;
+use std::sync::Arc;
 
-use catga_vocabulary::RecordedEvent;
+use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, RecordedEvent};
 use parking_lot::Mutex;
 
 use crate::base::race::unless;
-use crate::base::supervisor::Work;
-use crate::subscribers::{SubscriberAdmin, Subscription};
-use crate::{HistoryCursor, SubscriberState, SubscriberStatus};
+use crate::base::supervisor::{Work, WorkKind};
+use crate::command::lineage::RESUMED;
+use crate::command::pause_gate::KEY;
+use crate::command::{Commands, hold};
+use crate::subscribers::Subscription;
+use crate::{HistoryCursor, Pausable, SubscriberState, SubscriberStatus};
 
 /// Why a subscriber pauses on a node that was started with `CATGA_HOLD_JOBS`, which stops all background jobs.
 pub(crate) const HELD: &str = "the jobs of this node are held";
@@ -61,41 +72,6 @@ impl Drop for Skippable<'_> {
     }
 }
 
-impl SubscriberAdmin<'_> {
-    /// Skips the event at which `subscriber` is paused, or whose attempt is postponed. False if there is no such event.
-    pub(crate) fn skip_event(&self, subscriber: &str) -> bool {
-        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
-
-        // An outbox or an inbox retries failures in its own loop. Unless it is paused, pass the skip on to its monitor,
-        // which tracks the items that are being retried.
-        if let Some(monitor) = subscription.target.monitor()
-            && !subscription.is_paused()
-        {
-            return monitor.skip_retried();
-        }
-
-        let mut skip = subscription.skip.lock();
-        let is_possible = *skip != Skip::Impossible;
-        if is_possible {
-            *skip = Skip::Requested;
-            subscription.resumed.notify_one();
-        }
-        is_possible
-    }
-
-    /// Skips `event`. False unless `subscriber` is paused at exactly that event.
-    pub(crate) fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
-        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
-        subscription.end_pause(event, Skip::Requested)
-    }
-
-    /// Resumes `subscriber`, which then attempts `event` again. False unless it is paused at exactly that event.
-    pub(crate) fn resume_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
-        let Some(subscription) = self.subscriptions.get(subscriber) else { return false };
-        subscription.end_pause(event, Skip::Impossible)
-    }
-}
-
 impl Subscription {
     /// A copy of the status, with the event at which the subscriber is paused.
     pub(crate) fn status_with_pause(&self) -> SubscriberStatus {
@@ -113,7 +89,7 @@ impl Subscription {
     /// Ends the pause at `event`, and stores `next` for the subscriber's task: `Requested` to skip the event, or
     /// `Impossible` to attempt it again. Returns false if the subscriber is not paused at that event, or if another
     /// request has ended the pause.
-    fn end_pause(&self, event: HistoryCursor, next: Skip) -> bool {
+    pub(crate) fn end_pause(&self, event: HistoryCursor, next: Skip) -> bool {
         let mut skip = self.skip.lock();
         let is_paused = *skip == Skip::PausedAt(event);
         if is_paused {
@@ -215,6 +191,39 @@ impl Subscription {
         tracing::error!(subscriber = self.name, error, correlation_id, "subscriber paused");
         self.status.lock().state = SubscriberState::Paused { error };
     }
+
+    /// True if an operator has paused this subscriber, under its current name or a past name, or if the whole journal
+    /// is held until an operator resumes it.
+    pub(crate) fn is_paused_by_operator(&self, commands: &Commands) -> bool {
+        let pauses = &commands.pauses;
+        // This runs before every attempt, so check `has_any` first, since it neither locks nor allocates.
+        let is_named =
+            || self.cursor_names().iter().any(|name| pauses.is_paused(Pausable::Subscriber, name));
+        pauses.is_held() || (pauses.has_any() && is_named())
+    }
+
+    /// Waits until the operator's pause of this subscriber has ended.
+    pub(crate) fn until_resumed<'a>(
+        &'a self,
+        commands: &'a Commands,
+        work: &'a Work,
+    ) -> BoxFuture<'a, ()> {
+        // No event is retried during the pause, so the status shows no error of a retry.
+        self.status.lock().deferred_error = None;
+
+        Box::pin(async move {
+            let watch = Arc::default();
+            commands.pauses.notify_on_change(&watch);
+            while self.is_paused_by_operator(commands) {
+                resting(work, watch.changed()).await;
+            }
+        })
+    }
+
+    /// Returns a future that is ready at the next request of an operator to retry at once.
+    pub(crate) fn woken(&self) -> impl Future {
+        self.wakes.reach(self.wakes.get().next())
+    }
 }
 
 /// Awaits `future`, and tells the supervisor that no work is due meanwhile. The supervisor then reports the wait
@@ -225,4 +234,39 @@ pub(crate) async fn resting<T>(work: &Work, future: impl Future<Output = T>) -> 
     let output = future.await;
     work.set_waiting(true);
     output
+}
+
+/// Reads the record of pauses, and interrupts each subscriber that is paused.
+pub(crate) async fn apply_pauses(
+    commands: &Commands,
+    subscriptions: &[Arc<Subscription>],
+) -> Result<(), Fault> {
+    commands.pauses.refresh(&commands.node).await?;
+
+    // Advance `interruptions` to the offset at which the record was written. Reading the same record again then changes
+    // nothing, so each change interrupts a subscriber only once.
+    let record_offset = commands.pauses.known.lock().offset.unwrap_or_default();
+    let record_offset = record_offset.max(commands.pauses.hold.lock().imposed_at);
+    for subscription in subscriptions {
+        if subscription.is_paused_by_operator(commands) {
+            subscription.interruptions.advance(record_offset);
+        }
+    }
+    Ok(())
+}
+
+/// Calls [`apply_pauses`] after each change of the pauses or of the hold. Never ends.
+pub(crate) async fn follow_pauses(commands: Arc<Commands>, subscriptions: Vec<Arc<Subscription>>) {
+    let [pauses, held, resumed] =
+        [KEY, hold::KEY, RESUMED].map(|key| commands.node.journal.watch_records(key));
+    loop {
+        // The supervisor reports failing reads for as long as `work` exists. Dropping it ends that report.
+        let work = commands.node.supervisor.work(WorkKind::Task, "pauses");
+        while let Err(fault) = apply_pauses(&commands, &subscriptions).await {
+            commands.node.host.sleep(work.failed(&fault)).await;
+        }
+        drop(work);
+
+        unless(pauses.changed(), unless(held.changed(), resumed.changed())).await;
+    }
 }

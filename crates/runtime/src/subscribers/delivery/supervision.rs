@@ -1,5 +1,8 @@
 //! Supervises one call of a subscriber: waits for the views that it reads, limits its time, makes the text of its error
 //! safe to log, and exports its span.
+//!
+//! It also applies the rules of [`retry`](crate::retry) to the subscriber. Without the option `retry`, failing events
+//! of many streams are an [outage](crate::subscribers::dead_letters::queue), during which none of them gives up.
 
 use std::time::Duration;
 
@@ -8,13 +11,17 @@ use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 
 use super::run::Rerun;
 use super::target::DeliveryError;
+use crate::base::attempt_failure::FailureKind;
+use crate::base::context::NodeContext;
 use crate::base::error_texts::without_middle;
+use crate::base::retry_hints::RetryHints;
 use crate::base::retry_hints::text::TIMED_OUT;
 use crate::base::stored_texts;
 use crate::base::supervisor::{Interrupted, Work};
 use crate::base::telemetry::work_span;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
+use crate::retry::{Next, Policy, Tally, WorkClass, decide};
 use crate::subscribers::Subscription;
 
 /// An error text is cut to this many characters before it is logged or reported, since it may quote a whole response.
@@ -146,6 +153,45 @@ impl Subscription {
                 DeliveryError::Failed(WorkError { text, ..why.into() })
             }
             _ => DeliveryError::Failed(why.into()),
+        }
+    }
+
+    pub(crate) fn retry_policy(&self, node: &NodeContext) -> Policy {
+        Policy::new(WorkClass::Subscriber, self.retry, &node.limits)
+    }
+
+    /// The number of attempts in a full set.
+    pub(crate) fn attempts_max(&self, node: &NodeContext) -> u32 {
+        self.retry_policy(node).attempts_max
+    }
+
+    /// Decides what follows a transient error of an event that is not set aside, and updates `failed`, the number of
+    /// attempts that have counted. No period runs for such an event.
+    pub(crate) fn after_failure(
+        &self,
+        node: &NodeContext,
+        failed: &mut u32,
+        hints: RetryHints,
+    ) -> Next {
+        let policy = self.retry_policy(node).without_period();
+        let mut tally = Tally { attempts: *failed, since: None };
+        let random = node.host.random();
+        let next =
+            decide(&policy, &mut tally, FailureKind::Transient, hints, Duration::ZERO, random);
+        *failed = tally.attempts;
+        next
+    }
+
+    /// Turns a postponed call into a failed one if it counts, so that the event can be set aside.
+    fn count_postponed(&self, node: &NodeContext, error: DeliveryError) -> DeliveryError {
+        match error {
+            DeliveryError::Postponed { mut error, wait, .. }
+                if self.retry_policy(node).counts_postponed(error.hints) =>
+            {
+                error.hints = error.hints.with_wait(wait);
+                DeliveryError::Failed(error)
+            }
+            error => error,
         }
     }
 }

@@ -45,7 +45,7 @@ type Step<'a> = BoxFuture<'a, Result<(), StopReason>>;
 /// The option `concurrency` of a subscriber, with the state that outlasts a single window.
 pub(crate) struct Concurrency {
     /// How many streams may be delivered at once.
-    pub(super) streams: usize,
+    pub(crate) streams: usize,
     /// Each run of the subscriber takes one permit. That includes the runs outside the window, for failed events and
     /// for the events that have waited behind them.
     pub(super) permits: Semaphore,

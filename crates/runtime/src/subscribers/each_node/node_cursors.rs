@@ -180,23 +180,6 @@ impl Subscription {
         }
         Ok(cursors)
     }
-
-    /// The subscriber's own cursor, followed by those of its past names. Empty if the node stores no cursors.
-    pub(crate) fn node_cursors(&self) -> &[Arc<NodeCursor>] {
-        self.node_cursors.get().map_or(&[], Vec::as_slice)
-    }
-
-    /// The cursor under the subscriber's own name. `None` if the node stores no cursors.
-    pub(crate) fn own_node_cursor(&self) -> Option<&Arc<NodeCursor>> {
-        self.node_cursors().first()
-    }
-
-    /// The cursor that tracks the events of a method with this `past_name`: the cursor of the past name if this node
-    /// has one, and otherwise the subscriber's own.
-    pub(crate) fn node_cursor_of(&self, past_name: Option<&str>) -> Option<&Arc<NodeCursor>> {
-        let mut cursors = self.node_cursors().iter();
-        cursors.find(|cursor| Some(cursor.key.subscriber) == past_name).or(self.own_node_cursor())
-    }
 }
 
 /// The fault that ends the start of a node if a file or the directory of the cursors cannot be read.

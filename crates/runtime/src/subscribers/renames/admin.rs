@@ -19,6 +19,7 @@ use catga_vocabulary::{Fault, FaultCode, Offset};
 use super::event_names::EventNames;
 use super::handover::{removal_writes, wrong_state};
 use super::inheritance::Inheritance;
+use super::ownerless::{OwnerlessSubscriber, read_subscribers_except};
 use super::ownerless_files::OwnerlessFiles;
 use crate::Pausable;
 use crate::command::commit::Writes;
@@ -149,6 +150,21 @@ impl SubscriberAdmin<'_> {
             }
         }
         Ok(cursor.offset)
+    }
+
+    /// Lists the ownerless subscribers in the current journal, and those on this node's disk.
+    pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
+        let journal = self.commands.node.current_journal().await?;
+        let subscriptions = self.subscriptions;
+        // A subscriber's method may declare a `past_name`, to continue from the cursor of an earlier subscriber. That
+        // cursor is in use too, although no subscriber has its name.
+        let is_in_use = |name: &str| {
+            subscriptions.runs_on_any_node(name, self.commands)
+                || subscriptions.recorded_names().any(|own| own == name)
+        };
+        let mut ownerless = read_subscribers_except(journal, &is_in_use).await?;
+        subscriptions.add_ownerless_on_disk(&mut ownerless);
+        Ok(ownerless)
     }
 }
 

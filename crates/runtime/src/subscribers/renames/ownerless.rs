@@ -11,15 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_journal::Journal;
-use catga_vocabulary::{Each, Fault, StreamName};
+use catga_vocabulary::{Each, Fault};
 use parking_lot::Mutex;
 
-use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::subscribers::cursors::progress::read_queue;
 use crate::subscribers::cursors::records::{PREFIX, RecordKeys};
-use crate::subscribers::delivery::target::SubscriptionTarget;
-use crate::subscribers::{PAGE, SubscriberAdmin, Subscription, Subscriptions};
+use crate::subscribers::{PAGE, Subscription};
 use crate::{Finding, FindingCode};
 
 /// The minimum time between two reads of all cursors. Without it, each recorded delivery would cause such a read.
@@ -45,23 +43,6 @@ pub(crate) struct ForeignCursors {
     /// Not all of these are ownerless: under balanced execution, subscribers run on any node, so a peer may run some of
     /// them.
     pub(crate) subscribers: Mutex<Vec<OwnerlessSubscriber>>,
-}
-
-impl SubscriberAdmin<'_> {
-    /// Lists the ownerless subscribers in the current journal, and those on this node's disk.
-    pub(crate) async fn ownerless_subscribers(&self) -> Result<Vec<OwnerlessSubscriber>, Fault> {
-        let journal = self.commands.node.current_journal().await?;
-        let subscriptions = self.subscriptions;
-        // A subscriber's method may declare a `past_name`, to continue from the cursor of an earlier subscriber. That
-        // cursor is in use too, although no subscriber has its name.
-        let is_in_use = |name: &str| {
-            subscriptions.runs_on_any_node(name, self.commands)
-                || subscriptions.recorded_names().any(|own| own == name)
-        };
-        let mut ownerless = read_subscribers_except(journal, &is_in_use).await?;
-        subscriptions.add_ownerless_on_disk(&mut ownerless);
-        Ok(ownerless)
-    }
 }
 
 impl ForeignCursors {
@@ -92,46 +73,6 @@ impl ForeignCursors {
                 }
             }
             commands.node.host.sleep(READ_INTERVAL).await;
-        }
-    }
-}
-
-impl Subscriptions {
-    /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
-    pub(crate) fn runs_on_any_node(&self, name: &str, commands: &Commands) -> bool {
-        self.has_cluster_wide(name) || runs_on_balanced_node(commands, name)
-    }
-
-    /// For each subscriber with `each = "cluster"`: its kind, its name, and the key of the record with its cursor.
-    pub(crate) fn cursor_keys(&self) -> impl Iterator<Item = (WorkKind, &str, StreamName)> {
-        self.cluster_wide().map(|subscription| {
-            let kind = match subscription.target {
-                SubscriptionTarget::Subscriber(_) => WorkKind::Subscriber,
-                SubscriptionTarget::Inbox(_) => WorkKind::Inbox,
-                SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
-            };
-            (kind, subscription.name, RecordKeys::of(subscription.name).cursor)
-        })
-    }
-
-    /// The findings about ownerless subscribers.
-    pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
-        // Only the leader reports ownerless cursors in the journal. Without balanced execution it runs all cluster-wide
-        // subscribers, so a subscriber that is missing only on a follower is not ownerless.
-        let mut ownerless = self.foreign.subscribers.lock().clone();
-        ownerless.retain(|foreign| {
-            commands.node.leads() && !self.runs_on_any_node(&foreign.name, commands)
-        });
-        self.add_ownerless_on_disk(&mut ownerless);
-        ownerless.iter().map(OwnerlessSubscriber::finding).collect()
-    }
-
-    /// Adds the ownerless subscribers with `each = "node"`. Such subscribers never have dead letters.
-    fn add_ownerless_on_disk(&self, ownerless: &mut Vec<OwnerlessSubscriber>) {
-        let Some(files) = &self.ownerless_files else { return };
-        for name in files.names() {
-            let each = Each::Node;
-            ownerless.push(OwnerlessSubscriber { name, each, dead_letters: 0, parked: 0 });
         }
     }
 }

@@ -6,14 +6,20 @@
 //!   subscriber would [wait](super::awaited_events) at the first of them.
 //!
 //! A rollback passes both checks, since the journal has recorded its subscribers with their types.
+//!
+//! Once a release has passed all checks, the node *adopts* it: it records the release, and gives the cursor files of
+//! renamed subscribers to their new names.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
+use catga_host::Task;
 use catga_journal::Journal;
-use catga_vocabulary::{Fault, linked_events};
+use catga_vocabulary::{Fault, FaultCode, NO_CONTEXT, linked_events};
 
 use super::awaited_events::AllEvents;
+use super::declarations::{Declarations, Renamed, RetiredSubscription};
 use super::event_names::EventNames;
 use super::former_names::interned;
 use super::ownerless::recorded_subscribers;
@@ -21,6 +27,7 @@ use super::releases::{Names, PREFIX, Release, Releases};
 use crate::base::context::NodeContext;
 use crate::base::failure_events::is_failure_event;
 use crate::command::Commands;
+use crate::command::admission::PayloadHashes;
 use crate::command::balance::Announcement;
 use crate::command::commit::Writes;
 use crate::subscribers::bridges::Inbox;
@@ -32,6 +39,9 @@ use crate::{StartError, StartFault};
 
 /// How often the cursors of two joined subscribers are read while their owner keeps writing them.
 const READS_MAX: usize = 16;
+
+/// The wait between two attempts to record the release.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a starting node must still do once all its checks have passed.
 #[derive(Debug, Default)]
@@ -107,6 +117,109 @@ impl Subscriptions {
             let _ = subscription.all_events.set(all_events);
         }
         Ok(CheckedRelease { record: releases.lacks_own().then(|| own.writes()), other_names })
+    }
+
+    /// The declarations that contradict the subscribers of the program, or each other.
+    fn wrong_declarations(&self) -> Vec<StartFault> {
+        const IN_USE: &str = "the program still has that subscriber, or has it as a `past_name`";
+        const UNKNOWN: &str =
+            "the program has no such subscriber of recorded events, outbox or inbox";
+
+        let mut faults = Vec::new();
+        let mut refuse = |option, value: &str, why: &str| {
+            faults.push(StartFault::BadOption {
+                option,
+                value: format!("`{value}`"),
+                why: why.to_owned(),
+            });
+        };
+        let is_in_use = |name: &str| {
+            self.all.iter().any(|subscription| subscription.cursor_names().contains(&name))
+        };
+
+        let Declarations { renamed, retired, retired_subscriptions } = &self.declarations;
+        for &Renamed { former, name } in renamed {
+            if is_in_use(former) {
+                refuse("renamed_subscriber", former, IN_USE);
+            }
+            if self.get(name).is_none() {
+                refuse("renamed_subscriber", name, UNKNOWN);
+            }
+            if renamed.iter().any(|other| other.former == former && other.name != name) {
+                refuse("renamed_subscriber", former, "only one subscriber can continue it");
+            }
+        }
+        for &name in retired {
+            if is_in_use(name) {
+                refuse("retired_subscriber", name, IN_USE);
+            }
+        }
+        for &RetiredSubscription { subscriber, event } in retired_subscriptions {
+            match self.get(subscriber) {
+                None => refuse("retired_subscription", subscriber, UNKNOWN),
+                Some(subscription) if subscription.events.contains(&event) => {
+                    let why = format!("`{subscriber}` still takes that event");
+                    refuse("retired_subscription", event, &why);
+                }
+                Some(_) => {}
+            }
+        }
+        faults.dedup();
+        faults
+    }
+
+    /// Call this once the cursor files are open, and before the node accepts a command.
+    ///
+    /// A node must start on a full journal. The returned task then records the release as soon as there is room.
+    pub(crate) async fn adopt_release(
+        &self,
+        commands: &Arc<Commands>,
+        checked: CheckedRelease,
+    ) -> Result<Option<Task>, Fault> {
+        let host = &commands.node.host;
+        let mut task = None;
+        if let Some(writes) = checked.record {
+            let give_up_at = host.now().saturating_add(commands.node.limits.start_wait);
+            while let Err(fault) = record(commands, writes.clone()).await {
+                if fault.code() == FaultCode::StorageFull {
+                    let recording = record_later(commands.clone(), writes);
+                    task = Some(host.spawn("subscriptions", Box::pin(recording)));
+                    break;
+                }
+                if !fault.is_retryable() || host.now() >= give_up_at {
+                    return Err(fault);
+                }
+                host.sleep(RETRY_INTERVAL).await;
+            }
+        }
+
+        // The record comes first. After a rollback, only the record tells the former name where its cursor has gone.
+        for (subscription, other_names) in &checked.other_names {
+            for other in other_names {
+                self.continue_cursor_file(commands, subscription, other).await?;
+            }
+        }
+        Ok(task)
+    }
+
+    /// Hands the cursor file of `other`, if there is one, over to `subscription`. That applies if the program has
+    /// renamed `other`, or if `subscription` has lost its own file to `other` and returns in a rollback.
+    async fn continue_cursor_file(
+        &self,
+        commands: &Commands,
+        subscription: &Arc<Subscription>,
+        other: &str,
+    ) -> Result<(), Fault> {
+        let Some(files) = &self.ownerless_files else { return Ok(()) };
+        let mut renames = self.declarations.renamed.iter();
+        let is_renamed =
+            renames.any(|rename| rename.former == other && rename.name == subscription.name);
+        let has_returned =
+            subscription.own_node_cursor().is_some_and(|cursor| cursor.get().is_err());
+        if (is_renamed || has_returned) && files.is_of(other, commands.node.journal.incarnation()) {
+            files.remove(commands, other, Some(subscription.clone())).await?;
+        }
+        Ok(())
     }
 }
 
@@ -318,4 +431,16 @@ fn may_continue(subscription: &Subscription, gone: &str) -> StartFault {
          `.retired_subscriber(\"{gone}\")`"
     );
     StartFault::ChangedSubscriber { name, reason }
+}
+
+async fn record(commands: &Commands, writes: Writes) -> Result<(), Fault> {
+    let hashes = PayloadHashes::default();
+    let mut call = commands.admission.admit("the subscribers", &[], hashes, &NO_CONTEXT).await?;
+    commands.committer.append_writes(&mut call, writes, &NO_CONTEXT).await.map(drop)
+}
+
+async fn record_later(commands: Arc<Commands>, writes: Writes) {
+    while record(&commands, writes.clone()).await.is_err() {
+        commands.node.host.sleep(RETRY_INTERVAL).await;
+    }
 }

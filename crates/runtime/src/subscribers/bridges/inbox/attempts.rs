@@ -22,7 +22,6 @@
 //!
 //! [`retries`] applies these limits. With `Inbox::retry`, that policy replaces both limits.
 
-mod other_keys;
 mod retries;
 
 use std::borrow::Cow;
@@ -428,5 +427,22 @@ impl Intake<'_> {
             return Err(offset_moved().into());
         }
         Ok(())
+    }
+
+    /// True if the journal has recorded `message` in a former form of `key`, or under another name of the inbox.
+    async fn is_known_otherwise(
+        &self,
+        key: &MessageKey,
+        message: &BrokerMessage,
+    ) -> Result<bool, Fault> {
+        let journal = &*self.handlers.commands.node.journal;
+        let other_names = self.target.other_names.lock().clone();
+        for name in &other_names {
+            if key.is_recorded_under(journal, name).await? {
+                return Ok(true);
+            }
+        }
+        let scope = self.target.inbox.key_scope();
+        MessageKey::is_recorded_by_earlier_release(journal, scope, message).await
     }
 }

@@ -2,19 +2,21 @@
 //!
 //! An inbox has one [`CommandMapping`] for each call of [`Inbox::command`] or [`Inbox::map`]. With
 //! `.command::<Place>()`, a message of the type `order.place` has its JSON body decoded as a `Place`.
+//!
+//! The command acts for the tenant that its row names, or else for the one from [`Inbox::tenant`].
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_broker::{BrokerMessage, CommandRow};
+use catga_broker::{BrokerMessage, CommandRow, RowOptions};
 use catga_vocabulary::secret_fields::with_blank_passwords;
 use catga_vocabulary::{
-    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Format, Shape, encoded,
-    next_past, panic_message,
+    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Format, Shape,
+    check_tenant_name, encoded, next_past, panic_message,
 };
 
 use super::Inbox;
-use super::tenant::check_tenant;
+use crate::base::context::NodeContext;
 use crate::base::failure_events::OwnJson;
 use crate::base::message_type::MessageType;
 use crate::command::Commands;
@@ -45,6 +47,9 @@ struct Unmapped {
     error: String,
     is_left_at_source: bool,
 }
+
+/// The function of [`Inbox::tenant`].
+pub(super) type MapTenant = dyn Fn(&BrokerMessage) -> Result<String, MapError> + Send + Sync;
 
 impl From<String> for Unmapped {
     fn from(error: String) -> Self {
@@ -284,7 +289,7 @@ impl Inbox {
     }
 
     /// Calls `map`, which may deserialize encrypted personal data only if the inbox trusts its source.
-    pub(super) fn guard_personal<R>(&self, map: impl FnOnce() -> R) -> R {
+    fn guard_personal<R>(&self, map: impl FnOnce() -> R) -> R {
         if self.trusts_personal {
             Decryption::allow_stored_in(map)
         } else {
@@ -308,6 +313,39 @@ impl Inbox {
         context.tenant = tenant;
         context.key_retention = self.key_retention;
         context
+    }
+
+    /// The tenant of `message`, not yet [checked](check_tenant). An error is the text for its dead letter.
+    pub(super) fn tenant_of(&self, message: &BrokerMessage) -> Result<Option<Arc<str>>, String> {
+        if let Some(tenant) = self.tenant_of_row(message) {
+            return Ok(Some(tenant.into()));
+        }
+        let Some(map_tenant) = &self.map_tenant else { return Ok(None) };
+        match catching_panics(|| self.guard_personal(|| map_tenant(message))) {
+            Ok(tenant) => Ok(Some(tenant.into())),
+            Err(error) => {
+                let causes = ErrorChain::of_error(&*error).text;
+                Err(format!("cannot find its tenant: {causes}"))
+            }
+        }
+    }
+
+    /// The options of `message` as JSON; `None` unless it is a row with options for a job.
+    pub(super) fn row_options_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
+        let json = self.trusted_options(message)?;
+        // A tenant alone does not make the row a job, which would lose the order of its key.
+        let needs_no_send = RowOptions::parse(json).is_ok_and(|options| !options.needs_send());
+        if needs_no_send { None } else { Some(json) }
+    }
+
+    /// The tenant that the row `message` names. If its options are unreadable, `apply_row_options` fails the row.
+    fn tenant_of_row(&self, message: &BrokerMessage) -> Option<String> {
+        RowOptions::parse(self.trusted_options(message)?).ok()?.tenant
+    }
+
+    fn trusted_options<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
+        // At a broker, any producer could set this attribute, and so choose a tenant or replace a job by its name.
+        if self.is_own_database { message.attribute(CommandRow::OPTIONS) } else { None }
     }
 }
 
@@ -385,4 +423,11 @@ fn leave_at_source(unread: &Fault) -> MapError {
         unread.message()
     );
     LeftAtSource(why).into()
+}
+
+/// Fails with the text for a dead letter if no command can act for `tenant`.
+pub(super) fn check_tenant(node: &NodeContext, tenant: Option<&str>) -> Result<(), String> {
+    let Some(tenant) = tenant else { return Ok(()) };
+    check_tenant_name(tenant)?;
+    node.check_tenant(Some(tenant)).map_err(|fault| fault.message().to_owned())
 }
