@@ -18,7 +18,7 @@ pub(crate) fn missing_reason(why: Unanswered) -> MissingReason {
     }
 }
 
-/// By how much the clock of a member is ahead, which read `answered_ms` while this node `waited`.
+/// By how much the clock of a member is ahead. That clock read `answered_ms` while this node `waited`.
 ///
 /// It is rounded to seconds, so that the times of a member do not change from one answer to the next.
 pub(crate) fn clock_offset_ms(waited: &RangeInclusive<u64>, answered_ms: u64) -> i64 {
@@ -39,8 +39,8 @@ pub(crate) fn fit<T: Serialize>(items: &mut Vec<T>, bytes_left: &mut usize) -> u
         && let Ok(json) = serde_json::to_vec(&items[kept])
         && json.len() < *bytes_left
     {
-        kept = kept + 1;
-        *bytes_left = *bytes_left - json.len() - 1;
+        kept += 1;
+        *bytes_left -= json.len() + 1;
     }
     items.truncate(kept);
     count - kept

@@ -58,10 +58,10 @@ impl Remembered {
         self.changes.push(Change { at_ms, kind, node: node.to_owned(), parameters });
         while self.changes.len() > CHANGES_MAX {
             // A finding that comes and goes must not displace the builds and leaders.
-            let is_finding = |it: &Change| it.parameters.contains_key("code");
+            let is_finding = |change: &Change| change.parameters.contains_key("code");
             let are_many =
-                self.changes.iter().filter(|it| is_finding(it)).count() > CHANGES_MAX / 2;
-            let oldest = self.changes.iter().position(|it| !are_many || is_finding(it));
+                self.changes.iter().filter(|change| is_finding(change)).count() > CHANGES_MAX / 2;
+            let oldest = self.changes.iter().position(|change| !are_many || is_finding(change));
             self.changes.remove(oldest.unwrap_or(0));
         }
     }
@@ -69,7 +69,7 @@ impl Remembered {
     pub(crate) fn note_start(&mut self, at_ms: u64, node: &str, build: Build) {
         let mut kind = ChangeKind::Started;
         let mut parameters = Parameters::new();
-        if let Some(before) = self.build.replace(build.clone()).filter(|it| *it != build) {
+        if let Some(before) = self.build.replace(build.clone()).filter(|before| *before != build) {
             kind = ChangeKind::Build;
             parameters.insert("build".into(), build.name_beside(&before));
             parameters.insert("before".into(), before.name_beside(&build));
@@ -100,8 +100,11 @@ impl Seen {
     ) {
         let own = status.node.as_str();
         let is_first = self.members.is_empty();
-        let members: BTreeMap<_, _> =
-            status.members.iter().map(|it| (it.name.to_string(), it.has_vote)).collect();
+        let members: BTreeMap<_, _> = status
+            .members
+            .iter()
+            .map(|member| (member.name.to_string(), member.has_vote))
+            .collect();
         if let Some(leader) = status.leader.as_ref().map(ToString::to_string) {
             let before = self.leader.replace(leader.clone());
             // A node that has just started does not know since when another one leads.
@@ -113,8 +116,9 @@ impl Seen {
                 remembered.note(now_ms, ChangeKind::Leader, &leader, parameters);
             }
         }
-        for (name, has_vote) in members.iter().filter(|_| !is_first) {
+        for (name, has_vote) in &members {
             let kind = match self.members.remove(name) {
+                None if is_first => continue,
                 None => ChangeKind::Joined,
                 Some(false) if *has_vote => ChangeKind::Promoted,
                 Some(_) => continue,
@@ -133,7 +137,9 @@ impl Seen {
         remembered: &mut Remembered,
     ) {
         let before = std::mem::take(&mut self.unreachable);
-        for member in status.members.iter().filter(|it| it.state == MemberState::Unreachable) {
+        for member in
+            status.members.iter().filter(|member| member.state == MemberState::Unreachable)
+        {
             let name = member.name.as_str();
             let (since_ms, was_noted) = before.get(name).copied().unwrap_or((now_ms, false));
             let is_due = !was_noted && now_ms >= since_ms + UNREACHABLE_MS;
@@ -146,7 +152,8 @@ impl Seen {
 
     pub(crate) fn compare_findings(
         &mut self,
-        (status, findings): (&ClusterStatus, &[NodeFinding]),
+        status: &ClusterStatus,
+        findings: &[NodeFinding],
         now_ms: u64,
         remembered: &mut Remembered,
     ) {
@@ -162,7 +169,7 @@ impl Seen {
                 remembered.note(finding.since_ms, ChangeKind::FindingBegan, own, parameters);
             }
         }
-        // Only a leader has the findings about jobs. They have not ended if it has changed or is gone.
+        // Only a leader has the findings about scheduled work. So a change of the leader ends no finding.
         let term = status.leader.as_ref().map(|_| status.term);
         if std::mem::replace(&mut self.term, term) == term && term.is_some() {
             for parameters in before {

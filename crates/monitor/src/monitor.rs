@@ -174,7 +174,7 @@ impl Monitor {
     ) -> BoxFuture<'_, Vec<Answered>> {
         let node = self.node();
         let own = self.node().name();
-        members.sort_by_key(|it| (it.name != own, !it.is_leader, !it.has_vote));
+        members.sort_by_key(|member| (member.name != own, !member.is_leader, !member.has_vote));
         members.truncate(ASKED_MAX);
         members.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
         let ask = |member: MemberStatus| {

@@ -87,10 +87,11 @@ fn merge(status: &ClusterStatus, seen: &Seen, now_ms: u64, answers: Vec<Answered
         let answer = answer.and_then(|bytes| decode::<NodeAnswer>(&bytes));
         let missing = answer.as_ref().err().map(|why| missing_reason(*why));
         let clock_offset_ms =
-            answer.as_ref().map_or(0, |it| clock_offset_ms(&(now_ms..=at_ms), it.now_ms));
+            answer.as_ref().map_or(0, |answer| clock_offset_ms(&(now_ms..=at_ms), answer.now_ms));
         let shift = |ms| on_own_clock(ms, clock_offset_ms);
         let report = answer.ok().map(|NodeAnswer { mut report, findings: found, .. }| {
-            let shifted = |it: NodeFinding| NodeFinding { since_ms: shift(it.since_ms), ..it };
+            let shifted =
+                |finding: NodeFinding| NodeFinding { since_ms: shift(finding.since_ms), ..finding };
             findings.extend(found.into_iter().map(shifted));
             report.started_ms = shift(report.started_ms);
             report.last_backup_ms = report.last_backup_ms.map(shift);
@@ -111,7 +112,9 @@ fn merge(status: &ClusterStatus, seen: &Seen, now_ms: u64, answers: Vec<Answered
         });
     }
     let reports = nodes.iter().filter_map(|member| member.report.as_ref());
-    let known = reports.filter(|it| it.leader.is_some()).map(|it| (it.term, it.leader.clone()));
+    let known = reports
+        .filter(|report| report.leader.is_some())
+        .map(|report| (report.term, report.leader.clone()));
     let own = (status.term, status.leader.as_ref().map(ToString::to_string));
     let (term, leader) = known.max().unwrap_or(own);
     let cluster = ClusterReport {
@@ -132,17 +135,22 @@ fn merge(status: &ClusterStatus, seen: &Seen, now_ms: u64, answers: Vec<Answered
 }
 
 fn state_of(nodes: &[Member], leader: Option<&str>, needs_quorum: bool) -> ClusterState {
-    let runs =
-        |it: &&Member| !matches!(it.missing, Some(MissingReason::Silent | MissingReason::Stopping));
+    let runs = |member: &&Member| {
+        !matches!(member.missing, Some(MissingReason::Silent | MissingReason::Stopping))
+    };
     let voters = || nodes.iter().filter(|member| member.has_vote);
     // A leader without a report is taken at the word of its followers.
-    let leads = |it: &Member| {
-        Some(&*it.name) == leader
-            && it.report.as_ref().is_none_or(|it| it.leader.as_deref() == leader)
+    let leads = |member: &Member| {
+        Some(&*member.name) == leader
+            && member.report.as_ref().is_none_or(|report| report.leader.as_deref() == leader)
     };
     if needs_quorum && voters().filter(runs).count() * 2 <= voters().count() {
         ClusterState::NoQuorum
-    } else if !nodes.iter().filter_map(|it| it.report.as_ref()).any(|report| report.is_ready) {
+    } else if !nodes
+        .iter()
+        .filter_map(|member| member.report.as_ref())
+        .any(|report| report.is_ready)
+    {
         ClusterState::Unavailable
     } else if nodes.iter().filter(runs).any(leads) {
         ClusterState::Serving

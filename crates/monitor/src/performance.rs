@@ -69,7 +69,8 @@ impl ClusterPerformance {
     /// What slows the cluster down. The advice for a viewer names no stream and no tag.
     pub async fn advice(&self, is_for_viewer: bool) -> AdviceList {
         let now = self.monitor.node().host().now();
-        let kept = self.evidence.lock().clone().filter(|it| now < it.at + EVIDENCE_KEPT);
+        let kept =
+            self.evidence.lock().clone().filter(|evidence| now < evidence.at + EVIDENCE_KEPT);
         if let Some(evidence) = kept {
             return evidence.advice(is_for_viewer);
         }

@@ -94,7 +94,7 @@ impl Recorder {
         report.is_ready = health.ready;
         report.started_ms = self.started_ms;
         let mut findings = findings_of(status.node.as_str(), &health.findings, &mut report.omitted);
-        findings.iter_mut().for_each(|it| self.requests.lock().complete(node, it));
+        findings.iter_mut().for_each(|finding| self.requests.lock().complete(node, finding));
         self.remember(&status, &findings, &mut report);
         Look { report, findings, metrics }
     }
@@ -105,7 +105,7 @@ impl Recorder {
             let now_ms = self.node.host().wall_ms();
             seen.compare_members(status, now_ms, remembered);
             seen.compare_links(status, now_ms, remembered);
-            seen.compare_findings((status, findings), now_ms, remembered);
+            seen.compare_findings(status, findings, now_ms, remembered);
             // Scheduled backups would crowd out all other changes, and their directory remembers them.
             if report.backup_current_ms.is_none() {
                 remembered.note_backup(report.last_backup_ms, status.node.as_str());
@@ -130,7 +130,7 @@ impl Recorder {
             let length = now.saturating_sub(last.1);
             let period = end_ms.saturating_sub(length.as_millis() as u64)..end_ms;
             let mut values = reading.since(&last.0);
-            values.retain_mut(|it| self.requests.lock().count(it));
+            values.retain_mut(|value| self.requests.lock().count(value));
             if FINE.is_about(at_ms, &period) {
                 saved.store.record(at_ms, length.as_secs_f32().max(0.001), values);
             } else {
@@ -149,7 +149,7 @@ impl Recorder {
         let step = Step { at_ms, started_ms: self.started_ms, build, leads };
         let are_more = all.judge(&self.node, &step);
         remembered.routes =
-            all.routes.iter().map(|it| (it.route.clone(), it.past.clone())).collect();
+            all.routes.iter().map(|health| (health.route.clone(), health.past.clone())).collect();
         are_more
     }
 
@@ -196,9 +196,13 @@ impl Recorder {
         let write = async move {
             let node = &recorder.node;
             let mut has_failed = recorder.saving.lock();
-            let bytes = recorder.saved.lock().as_ref().map(|it| it.encode(node.name().as_str()));
-            let written = bytes.map_or(Ok(()), |it| Saved::write(&*node.host().files(), &dir, &it));
-            if let (Err(error), false) = (&written, *has_failed) {
+            let bytes =
+                recorder.saved.lock().as_ref().map(|saved| saved.encode(node.name().as_str()));
+            let written =
+                bytes.map_or(Ok(()), |bytes| Saved::write(&*node.host().files(), &dir, &bytes));
+            if let Err(error) = &written
+                && !*has_failed
+            {
                 tracing::warn!(dir = %dir.display(), %error, "cannot write the file `series`; a restart loses the charts of this node");
             }
             *has_failed = written.is_err();

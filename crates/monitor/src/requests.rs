@@ -61,7 +61,7 @@ impl Requests {
         if self.built_in.contains(route) || UNCOUNTED.contains(&route.split_once(' ')?.1) {
             return None;
         }
-        let found = self.routes.binary_search_by(|it| it.route.as_str().cmp(route));
+        let found = self.routes.binary_search_by(|health| health.route.as_str().cmp(route));
         let index = found.unwrap_or_else(|index| {
             self.routes.insert(index, RouteHealth::default());
             route.clone_into(&mut self.routes[index].route);
@@ -72,8 +72,10 @@ impl Requests {
 
     /// Counts a sampled value, and says whether to store it. It loses its route, since there may be hundreds.
     pub(crate) fn count(&mut self, (key, value): &mut (Key, f32)) -> bool {
-        let has_route = matches!(key.metric, Metric::Requests | Metric::RequestLatency);
-        let Some(route) = key.subject.take_if(|_| has_route) else { return true };
+        if !matches!(key.metric, Metric::Requests | Metric::RequestLatency) {
+            return true;
+        }
+        let Some(route) = key.subject.take() else { return true };
         let Some(health) = self.route(&route) else { return false };
         health.done += if key.part.as_deref() == Some("done") { *value } else { 0.0 };
         true
@@ -87,14 +89,22 @@ impl Requests {
         cause_hash: u64,
     ) {
         let began = node.host().now().saturating_sub(failed.took);
-        let since = self.offsets.iter().find(|it| it.0 <= began).map_or(Offset::ZERO, |it| it.1);
+        let since = self
+            .offsets
+            .iter()
+            .find(|(at, _)| *at <= began)
+            .map_or(Offset::ZERO, |(_, offset)| *offset);
         let Some(health) = self.route(route) else { return };
         health.failed += if failed.code == "499" { CALLER_LEFT_WEIGHT } else { 1.0 };
         let keep_text = |text: &str| Performance::of(node).kept_error(since, text);
         health.causes.count(&failed, cause_hash, &keep_text);
         // A flood must not add to an overload, and errors that alternate must not renew the finding.
         let pause_ms = |last: &FailedRequest| if last.code == failed.code { 1000 } else { 10_000 };
-        if health.last.as_ref().is_none_or(|it| failed.at_ms.abs_diff(it.at_ms) >= pause_ms(it)) {
+        if health
+            .last
+            .as_ref()
+            .is_none_or(|last| failed.at_ms.abs_diff(last.at_ms) >= pause_ms(last))
+        {
             failed.text = failed.text.as_deref().map(keep_text);
             health.last = Some(failed);
         }
@@ -115,9 +125,11 @@ impl Requests {
 
     /// Adds the text of the last error. `/health` lacks that text, since it may be public.
     pub(crate) fn complete(&mut self, node: &Node, shown: &mut NodeFinding) {
-        let is_own = shown.code == FindingCode::RequestsFailing.as_str();
-        let route = shown.parameters.get("route").filter(|_| is_own);
-        let Some(health) = route.and_then(|it| self.route(it)) else { return };
+        if shown.code != FindingCode::RequestsFailing.as_str() {
+            return;
+        }
+        let route = shown.parameters.get("route");
+        let Some(health) = route.and_then(|route| self.route(route)) else { return };
         if let Some(text) = health.last.as_ref().and_then(|last| last.text.clone()) {
             shown.message += ". The last error: ";
             shown.message += &Performance::of(node).shown_error(text);
@@ -125,16 +137,21 @@ impl Requests {
     }
 }
 
-/// Tells the release that has broken a route to the members that only forward its requests, and so cannot know it.
+/// Copies the release that has broken a route into the findings of the members that only forward its requests.
 pub(crate) fn share_releases(findings: &mut [NodeFinding]) {
     let code = FindingCode::RequestsFailing.as_str();
-    let named =
-        findings.iter().filter(|it| it.code == code && it.parameters.contains_key("release"));
+    let named = findings
+        .iter()
+        .filter(|finding| finding.code == code && finding.parameters.contains_key("release"));
     for NodeFinding { parameters, message, .. } in Vec::from_iter(named.cloned()) {
-        for it in findings.iter_mut().filter(|it| it.code == code) {
-            if it.parameters.iter().eq(parameters.iter().filter(|it| it.0 != "release")) {
-                it.parameters = parameters.clone();
-                it.message = message.clone();
+        for finding in findings.iter_mut().filter(|finding| finding.code == code) {
+            if finding
+                .parameters
+                .iter()
+                .eq(parameters.iter().filter(|(name, _)| *name != "release"))
+            {
+                finding.parameters = parameters.clone();
+                finding.message = message.clone();
             }
         }
     }

@@ -87,9 +87,9 @@ pub struct Event {
 pub struct EffectJob {
     /// `timer`, `send`, `schedule`, `subscriber`, `step`, `compensation`, `saga` or `follow-up`.
     pub kind: String,
-    /// The name of the send or the subscriber, or the command of the saga.
+    /// The name of the job or the subscriber, or the command of the saga.
     pub name: Option<String>,
-    /// The application or shard that has the send or the saga, if that is another one.
+    /// The application or shard that has the job or the saga, if that is another one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub application: Option<String>,
     /// The saga in that application.
@@ -239,7 +239,7 @@ pub struct FoundIds {
     /// The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
     /// ones. Later pages may repeat them.
     pub sagas: Vec<FoundSaga>,
-    /// The sends that have not run, with this id in their names or values.
+    /// The jobs that have not run, with this id in their names or values.
     pub sends: Vec<String>,
     /// Of each other stream, the last event with this caller, trace id or value.
     pub events: Vec<StreamHead>,
@@ -308,7 +308,7 @@ pub struct Cause {
     /// When it began, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub began: Option<String>,
-    /// The kind of a step, the step that a compensation undoes, the name of a send, or the operator of a repair.
+    /// The kind of a step, the step that a compensation undoes, the name of a job, or the operator of a repair.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
     /// The code of its rejection, or its last error.
@@ -385,7 +385,7 @@ pub enum CauseState {
     Rejected,
     /// Its result is a fault.
     Faulted,
-    /// A step was dropped or skipped, a send was replaced or removed, or a dead letter was discarded.
+    /// A step was dropped or skipped, a job was replaced or removed, or a dead letter was discarded.
     Dropped,
     /// A saga or its step waits for an operator or a new release.
     Paused,
@@ -409,7 +409,7 @@ pub struct CauseEvent {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaCauseRemote))]
 pub struct Remote {
-    /// Null for a job of another application that has run as a user.
+    /// Null for background work of another application that has run as a user.
     #[cfg_attr(feature = "schemas", schema(required))]
     pub application: Option<String>,
     /// The position of the effect in the journal of that application.

@@ -130,7 +130,7 @@ pub struct NodeReport {
     pub readers: Vec<Reader>,
     /// The other systems and applications that it calls.
     pub systems: Vec<System>,
-    /// The open jobs of the cluster, if this node counts them.
+    /// The open sagas and jobs of the cluster, if this node counts them.
     #[cfg_attr(feature = "schemas", schema(required))]
     pub jobs: Option<Jobs>,
     /// The number of findings and other items that did not fit into its answer.
@@ -192,25 +192,25 @@ pub struct System {
     pub is_down: bool,
 }
 
-/// The open jobs of a cluster, as they were last counted.
+/// The open sagas and jobs of a cluster, as they were last counted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaJobs))]
 #[serde(rename_all = "camelCase")]
 pub struct Jobs {
     /// The open sagas.
     pub sagas: Vec<SagaCount>,
-    /// The sends that wait.
+    /// The jobs that wait.
     pub waiting_sends: u64,
     /// Those of them that keep failing.
     #[serde(default)]
     pub failing_sends: u64,
-    /// The sends that are dead letters.
+    /// The jobs that are dead letters.
     pub dead_sends: u64,
-    /// The commands with sends that are due, the oldest first.
+    /// The commands with jobs that are due, the oldest first.
     pub backlogs: Vec<SendBacklog>,
 }
 
-/// The sends of one command that are due and have not ended, also if they are paused.
+/// The jobs of one command that are due and have not ended, also if they are paused.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSendBacklog))]
 #[serde(rename_all = "camelCase")]
@@ -362,7 +362,7 @@ pub enum Metric {
     Lag,
     /// The level of open sagas, with their state as the part.
     Sagas,
-    /// The level of sends that have not run, with their state as the part.
+    /// The level of jobs that have not run, with their state as the part.
     Sends,
     /// The calls of each other system.
     DependencyCalls,
@@ -374,7 +374,7 @@ pub enum Metric {
     ImportCalls,
     /// Those that ended in a fault.
     ImportFaults,
-    /// The attempts of deliveries, sends and steps that were postponed for each import.
+    /// The attempts of deliveries, jobs and steps that were postponed for each import.
     ImportPostponed,
     /// The level of seconds by which the copy of each import is behind.
     ImportLag,

@@ -22,11 +22,12 @@ impl CatalogMessages {
     pub(crate) fn new(node: &Node, operations: &[&Operation]) -> Self {
         let inventory = Inventory::of(node);
         let messages = inventory.requests.iter().map(|(&name, declared)| {
-            let routes = operations.iter().filter(|it| it.message == name).map(|it| Route {
-                method: it.method.to_string(),
-                path: it.path.clone(),
-                summary: it.summary.clone(),
-            });
+            let routes =
+                operations.iter().filter(|route| route.message == name).map(|route| Route {
+                    method: route.method.to_string(),
+                    path: route.path.clone(),
+                    summary: route.summary.clone(),
+                });
             Message {
                 name: name.to_owned(),
                 kind: declared.kind.to_owned(),

@@ -153,7 +153,9 @@ async fn stream_in(
     request: &Parts,
 ) -> Result<Option<StreamName>, Fault> {
     let Some(trimmed) = parameters.text("stream") else { return Ok(None) };
-    if let Some(exact) = Parameters::untrimmed(request).text("stream").filter(|it| *it != trimmed) {
+    if let Some(exact) =
+        Parameters::untrimmed(request).text("stream").filter(|exact| *exact != trimmed)
+    {
         let exact = names::stream_named(node, &exact).await?;
         if names::has_any(node.events().all_tenants().stream_named(exact.clone())).await? {
             return Ok(Some(exact));

@@ -1,6 +1,6 @@
 //! Finds what an id stands for.
 //!
-//! A search begins with shortcuts, such as the id as a key. Then three scans go on, page by page: the sends, the sagas,
+//! A search begins with shortcuts, such as the id as a key. Then three scans go on, page by page: the jobs, the sagas,
 //! and the other events. The scan of the sagas is far ahead of the last one, since the summaries have their words.
 //!
 //! A search for sagas skips most of the history, and does not count the sagas that it has skipped:
@@ -34,10 +34,10 @@ const PARTS_AFTER_KEY: u32 = 20;
 /// The number of effects after an event within which a saga that it causes is expected to begin.
 const NEAR: u64 = 500;
 
-/// The prefix of the records of sends.
+/// The prefix of the records of jobs.
 const SENDS: &str = "catga.send/";
 
-/// Searches the sends and the history for `id`. `from` is empty, or the `next` of the former page.
+/// Searches the jobs and the history for `id`. `from` is empty, or the `next` of the former page.
 ///
 /// The first page also tries the shortcuts: `id` as a key, and open sagas. `categories` are tried besides those that
 /// the program declares or has used lately. If a saga has the key `id`, the first page returns at once.
@@ -92,9 +92,10 @@ pub fn find_id<'a>(
             !found.streams.is_empty() || !found.sagas.is_empty() || !found.events.is_empty();
         // The id of an event and the `seen` of a group are a position and a number.
         let numbered = bare.rsplit_once('.').filter(|(_, number)| number.parse::<u64>().is_ok());
-        let position = numbered.map_or(bare, |it| it.0).to_lowercase().parse::<Position>().ok();
         let position =
-            position.filter(|it| !is_other || it.incarnation == node.position().incarnation);
+            numbered.map_or(bare, |(position, _)| position).to_lowercase().parse::<Position>().ok();
+        let position = position
+            .filter(|position| !is_other || position.incarnation == node.position().incarnation);
         if is_start && found.position.is_none() {
             found.position = position.map(|position| position.to_string());
         }
@@ -121,7 +122,7 @@ impl IdSearch<'_> {
         cursor: &mut FindCursor,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        self.add_sends(text, &mut cursor.send, &budget.part(4)).await?;
+        self.add_jobs(text, &mut cursor.job, &budget.part(4)).await?;
         let for_events = budget.part(if cursor.has_sagas() { 4 } else { 1 });
         self.add_events(text, cursor, &for_events).await?;
         if !cursor.has_sagas() {
@@ -155,8 +156,11 @@ impl IdSearch<'_> {
     ) -> Result<(), Fault> {
         categories.extend(recent_streams(self.node, None, budget).await?.categories);
         let mut names = Vec::new();
-        let keys =
-            categories.iter().map(String::as_str).chain(SENDS.strip_suffix('/')).map(|it| (it, id));
+        let keys = categories
+            .iter()
+            .map(String::as_str)
+            .chain(SENDS.strip_suffix('/'))
+            .map(|category| (category, id));
         for (category, key) in
             keys.chain(id.split_once('/')).chain(SearchText::bare(id).split_once('/'))
         {
@@ -202,8 +206,10 @@ impl IdSearch<'_> {
         let mut troubled = open.clone();
         keyed.key = id.to_owned();
         troubled.scope = SagaScope::Troubled;
-        let group =
-            id.split(':').next().filter(|it| it.len() == 16 && u64::from_str_radix(it, 16).is_ok());
+        let group = id
+            .split(':')
+            .next()
+            .filter(|group| group.len() == 16 && u64::from_str_radix(group, 16).is_ok());
         of_group.cause = group.map(str::to_lowercase);
         for filter in &[of_group, troubled, keyed, open][usize::from(group.is_none())..] {
             let budget = budget.part(4);
@@ -222,7 +228,7 @@ impl IdSearch<'_> {
             near.scope = SagaScope::All;
             near.text = Some(SearchText::new(&name.key()));
             let page = Trails(self.node).journal().stream_page(&name, Offset::ZERO, 1).await?;
-            let first = page.events.first().map(|it| it.meta.position);
+            let first = page.events.first().map(|event| event.meta.position);
             for at in first.into_iter().chain(head.position.parse().ok()) {
                 let from = (at.offset.0 + NEAR).to_string();
                 let part = budget.part(5);
@@ -237,14 +243,15 @@ impl IdSearch<'_> {
     fn add_sagas(&mut self, mut sagas: Vec<FoundSaga>) {
         for FoundSaga { summary: known, .. } in &self.found.sagas {
             let name = (&known.command, &known.key, &known.principal);
-            sagas
-                .retain(|it| (&it.summary.command, &it.summary.key, &it.summary.principal) != name);
+            sagas.retain(|saga| {
+                (&saga.summary.command, &saga.summary.key, &saga.summary.principal) != name
+            });
         }
         self.found.sagas.extend(sagas);
     }
 
-    /// Moves `next` past the sends that it has read.
-    async fn add_sends(
+    /// Moves `next` past the jobs that it has read.
+    async fn add_jobs(
         &mut self,
         text: &SearchText,
         next: &mut Option<String>,
@@ -259,8 +266,8 @@ impl IdSearch<'_> {
                 let name = &key.as_str()[SENDS.len()..];
                 let input = Trails(self.node).send_input(key, &record.value);
                 let has_text = text.is_in(name)
-                    || input.is_some_and(|it| text.match_in_json("", &it).is_some());
-                if has_text && !self.found.sends.iter().any(|it| it == name) {
+                    || input.is_some_and(|input| text.match_in_json("", &input).is_some());
+                if has_text && !self.found.sends.iter().any(|known| known == name) {
                     self.found.sends.push(name.to_owned());
                 }
             }
@@ -326,7 +333,8 @@ impl IdSearch<'_> {
                 continue;
             }
             let page = journal.page_before(before, &Filter::All, PAGE).await?;
-            let event = page.events.iter().find(|it| it.meta.correlation == search.correlation);
+            let event =
+                page.events.iter().find(|event| event.meta.correlation == search.correlation);
             self.found.correlated = event.map(StreamHead::from);
             before = page.upto;
         }

@@ -4,7 +4,7 @@ use catga_operator_api::history::EffectJob;
 use catga_runtime::{Actor, JobSender, Node, Trail, Trails, saga_of_stream};
 use catga_vocabulary::Offset;
 
-/// The job of the effect at `offset`; none for a call, or if the journal cannot tell.
+/// The background work that has recorded the effect at `offset`; none for a call, or if the journal cannot tell.
 pub async fn job_at(node: &Node, offset: Offset) -> Option<EffectJob> {
     job_of(&super::walk::effect_at(Trails(node), offset).await.ok()?)
 }
@@ -15,10 +15,11 @@ pub(super) fn job_of(Trail { effect, actor, sender, .. }: &Trail) -> Option<Effe
     }
     let has_cause = effect.metadata.causation.is_some();
     let has = |name: &str| effect.events.iter().any(|event| *event.name == *name);
-    let saga = effect.events.iter().find_map(|it| saga_of_stream(it.meta.stream.as_str()));
+    let saga = effect.events.iter().find_map(|event| saga_of_stream(event.meta.stream.as_str()));
     let saga = saga.map(|saga| saga.command);
     let mut deleted = effect.records.iter().filter(|record| record.is_deleted);
-    let was_ready = deleted.any(|it| it.key.as_str().starts_with("catga.agenda/send/ready/"));
+    let was_ready =
+        deleted.any(|record| record.key.as_str().starts_with("catga.agenda/send/ready/"));
     let (kind, name) = match actor {
         Actor::Send { .. } if !has_cause => ("schedule", None),
         Actor::Send { name, .. } => (if was_ready { "send" } else { "timer" }, Some(name.clone())),

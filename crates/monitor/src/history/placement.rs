@@ -1,7 +1,7 @@
 //! Places the effects of a tree.
 //!
 //! The recorded cause is flat: a step names the first command, and so does the step of a child. So a step is placed by
-//! the stream of its saga, a child by its parent, and a send by the effect that wrote its record.
+//! the stream of its saga, a child by its parent, and a job by the effect that wrote its record.
 
 mod sagas;
 
@@ -40,7 +40,7 @@ pub(super) struct Placement<'n> {
     effects: BTreeMap<MessageId, (Index, Vec<Index>)>,
     /// The offset of each event, and its deliveries that have an effect.
     events: BTreeMap<Index, (Offset, Vec<String>)>,
-    /// The sends that have not run, by their names, with the offsets of their transactions.
+    /// The jobs that have not run, by their names, with the offsets of their transactions.
     sends: HashMap<String, (Index, Offset)>,
     sagas: BTreeMap<StreamName, Run>,
     /// The step that begins each child, by its command and its key.
@@ -108,7 +108,7 @@ impl<'n> Placement<'n> {
         let (parent, causing_events) = cause.unzip();
         let is_root = self.causes.is_empty();
         let known_sagas = self.sagas.len();
-        let mut owner = self.job(trail, parent, &causing_events.unwrap_or_default());
+        let mut owner = self.background_work(trail, parent, &causing_events.unwrap_or_default());
         for (event, decoded) in of_sagas {
             let changed = self.saga_event(event, decoded, owner.or(parent));
             // The result of a command is the first event of its saga in the effect of that command.
@@ -116,7 +116,8 @@ impl<'n> Placement<'n> {
         }
         let of_record = trail.sagas.iter().find_map(|saga| Some(self.sagas.get(saga)?.saga));
         let is_gone = effect.has_forgotten && events.is_empty();
-        let owner = owner.or(of_record).or(parent.filter(|_| is_gone)).unwrap_or_else(|| {
+        let of_forgotten = if is_gone { parent } else { None };
+        let owner = owner.or(of_record).or(of_forgotten).unwrap_or_else(|| {
             let kind = if is_gone { CauseKind::Forgotten } else { CauseKind::Command };
             let state = if effect.is_rejection { CauseState::Rejected } else { CauseState::Done };
             self.push(parent, Cause { kind, state, ..Cause::default() })
@@ -126,7 +127,7 @@ impl<'n> Placement<'n> {
             self.gap(Gap::MoreEvents);
         }
         let events: Vec<_> =
-            events.iter().take(EVENTS_MAX).map(|it| self.event(owner, it)).collect();
+            events.iter().take(EVENTS_MAX).map(|event| self.event(owner, event)).collect();
         for (name, command) in &trail.sends {
             let send = self.push(Some(owner), named(CauseKind::Send, command, CauseState::Open));
             self.causes[send].detail = Some(name.clone());
@@ -149,8 +150,13 @@ impl<'n> Placement<'n> {
         may_cause
     }
 
-    /// The send, the delivery or the copy that has recorded the effect.
-    fn job(&mut self, trail: &Trail, parent: Option<Index>, events: &[Index]) -> Option<Index> {
+    /// The job, the delivery or the copy that has recorded the effect.
+    fn background_work(
+        &mut self,
+        trail: &Trail,
+        parent: Option<Index>,
+        events: &[Index],
+    ) -> Option<Index> {
         match &trail.actor {
             Actor::Send { name, is_done } => {
                 let known = self.sends.get(name).map(|(send, _)| *send);
@@ -196,14 +202,14 @@ impl<'n> Placement<'n> {
 
     /// Adds what the idempotency key and the caller tell about the first effect of a cause.
     fn name_command(&mut self, owner: Index, actor: &Actor) {
-        let is_root = owner == 0;
         let cause = &mut self.causes[owner];
         if let Actor::Command(command) | Actor::Call { command, .. } = actor
             && cause.kind == CauseKind::Command
         {
             cause.name.clone_from(command);
         }
-        if let (Actor::Call { application, .. }, true) = (actor, is_root) {
+        let is_root = owner == 0;
+        if is_root && let Actor::Call { application, .. } = actor {
             cause.remote = Some(Remote { application: application.clone(), position: None });
             if cause.kind == CauseKind::Command {
                 cause.kind = CauseKind::Call;
@@ -223,7 +229,7 @@ impl<'n> Placement<'n> {
         index
     }
 
-    /// Adds what has no effect: deliveries without a transaction, and the state of sends and sagas that wait.
+    /// Adds what has no effect: deliveries without a transaction, and the state of jobs and sagas that wait.
     pub(super) async fn finish(mut self, is_complete: bool) -> Result<CauseTree, Fault> {
         let trails = Trails(self.node);
         for (name, (send, sent_at)) in BTreeMap::from_iter(std::mem::take(&mut self.sends)) {
@@ -236,7 +242,10 @@ impl<'n> Placement<'n> {
         }
         for stream in self.sagas.keys().cloned().collect::<Vec<_>>() {
             let Some(open) = trails.saga(&stream).await? else { continue };
-            let Some(reason) = open.reason.filter(|_| is_complete) else { continue };
+            if !is_complete {
+                continue;
+            }
+            let Some(reason) = open.reason else { continue };
             let is_stuck = open.state == SagaState::Stuck;
             let state = if is_stuck { CauseState::Stuck } else { CauseState::Paused };
             let saga = self.sagas[&stream].saga;

@@ -1,7 +1,7 @@
 //! Finds the effects of a tree: back to its root, and from there forward once.
 //!
 //! The tree is not sampled. It lacks causes from before engine version 4, and knows the node of an effect only until
-//! that node restarts. If a trusted application names a user in a step or a send, only the user is recorded.
+//! that node restarts. If a trusted application names a user in a step or a job, only the user is recorded.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -21,7 +21,7 @@ use crate::ScanBudget;
 const PAGE_EFFECTS: usize = 500;
 const TREE_EFFECTS: usize = 10_000;
 
-/// The most causes that are followed back. A send that repeats itself is a chain without an end.
+/// The most causes that are followed back. A job that repeats itself is a chain without an end.
 const DEPTH_MAX: usize = 100;
 
 /// The number of trees whose effects are remembered.
@@ -104,7 +104,7 @@ impl CauseTrees {
         tree: &mut Placement<'_>,
         budget: &ScanBudget,
     ) -> Result<Option<Offset>, Fault> {
-        let known = self.0.lock().iter().find(|it| it.effects[0] == root).cloned();
+        let known = self.0.lock().iter().find(|searched| searched.effects[0] == root).cloned();
         let known = known.unwrap_or(Searched { effects: vec![root], upto: root });
         let end = trails.journal().applied().get();
         let mut search = EffectSearch::between(known.upto, end);
@@ -123,7 +123,9 @@ impl CauseTrees {
             } else if tree.shown() == PAGE_EFFECTS || (!search.is_done() && budget.is_spent()) {
                 break true;
             }
-            let trail = if let Some(&Reverse(offset)) = due.peek().filter(|_| search.is_done()) {
+            let trail = if search.is_done()
+                && let Some(&Reverse(offset)) = due.peek()
+            {
                 while due.peek() == Some(&Reverse(offset)) {
                     due.pop();
                 }
@@ -139,7 +141,9 @@ impl CauseTrees {
             for saga in sagas_of(&trail) {
                 if sagas.get(saga).is_none_or(|upto| *upto <= offset) {
                     let page = trails.journal().stream_page(saga, offset, PAGE_EFFECTS).await?;
-                    page.events.iter().for_each(|it| due.push(Reverse(it.meta.position.offset)));
+                    page.events
+                        .iter()
+                        .for_each(|event| due.push(Reverse(event.meta.position.offset)));
                     let last = page.events.last().map(|event| event.meta.position.offset);
                     sagas.insert(saga.clone(), last.unwrap_or(end));
                 }
@@ -149,10 +153,10 @@ impl CauseTrees {
             }
             effects.push(offset);
         };
-        let last = effects.last().copied().filter(|_| has_more);
+        let last = if has_more { effects.last().copied() } else { None };
         if search.after > known.upto {
             let mut all = self.0.lock();
-            all.retain(|it| it.effects[0] != root);
+            all.retain(|searched| searched.effects[0] != root);
             all.truncate(REMEMBERED - 1);
             all.insert(0, Searched { effects, upto: search.after });
         }
@@ -162,7 +166,7 @@ impl CauseTrees {
 
 /// `restores` has the position of each backup that has led to this journal, oldest first.
 fn check(position: Position, applied: Position, restores: &[Position]) -> Option<WrongPosition> {
-    let since = restores.iter().position(|it| it.incarnation == position.incarnation);
+    let since = restores.iter().position(|backup| backup.incarnation == position.incarnation);
     if position.partition != applied.partition {
         Some(WrongPosition::OtherPartition)
     } else if position.offset == Offset::ZERO {
@@ -199,7 +203,7 @@ async fn root_of(
         let mut began = offset;
         for saga in sagas_of(&trail).collect::<BTreeSet<_>>() {
             let first = trails.journal().stream_page(saga, Offset::ZERO, 1).await?.events;
-            began = first.first().map_or(began, |it| began.min(it.meta.position.offset));
+            began = first.first().map_or(began, |event| began.min(event.meta.position.offset));
         }
         if began < offset {
             trail = effect_at(trails, began).await?;

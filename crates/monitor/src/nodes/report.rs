@@ -34,7 +34,10 @@ pub(crate) fn report_of(
         offset: position.offset.0,
         started_ms: 0,
         disk_free_bytes: None,
-        certificate_expires_in_s: status.certificate.as_ref().map(|it| it.valid_for.as_secs()),
+        certificate_expires_in_s: status
+            .certificate
+            .as_ref()
+            .map(|certificate| certificate.valid_for.as_secs()),
         has_backup_directory: server.has_backup_directory,
         last_backup_ms: None,
         backup_current_ms: None,
@@ -73,7 +76,7 @@ fn read_metrics(report: &mut NodeReport, text: &str) -> BTreeMap<String, String>
                 let command = label("command").replace("%2F", "/").replace("%25", "%");
                 sagas.push(SagaCount { command, state: label("state"), count: value });
             }
-            // Only the node that counts the jobs has this metric.
+            // Only the node that counts the scheduled work has this metric.
             "sends" if label("state") == "waiting" => {
                 report.jobs.get_or_insert_default().waiting_sends = value;
             }
@@ -90,7 +93,7 @@ fn read_metrics(report: &mut NodeReport, text: &str) -> BTreeMap<String, String>
         }
     }
     report.systems.sort_by(|a, b| a.name.cmp(&b.name));
-    let rank = |it: &SagaCount| SAGA_STATES.iter().position(|state| *state == it.state);
+    let rank = |sagas: &SagaCount| SAGA_STATES.iter().position(|state| *state == sagas.state);
     sagas.sort_by(|a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
     if let Some(jobs) = &mut report.jobs {
         jobs.sagas = sagas;
@@ -116,21 +119,26 @@ fn readers(node: &Node, kinds: &BTreeMap<String, String>) -> Vec<Reader> {
         is_stopped,
     };
     let mut all = Vec::new();
-    for it in node.subscribers().iter().filter(|it| it.is_owner) {
-        let is_paused = matches!(it.state, SubscriberState::Paused { .. });
-        let reader = reader(it.name, "subscriber", it.behind, is_paused);
-        let backlog_age_s = it.backlog_age.map(|age| age.as_secs());
+    for subscriber in node.subscribers().iter().filter(|subscriber| subscriber.is_owner) {
+        let is_paused = matches!(subscriber.state, SubscriberState::Paused { .. });
+        let reader = reader(subscriber.name, "subscriber", subscriber.behind, is_paused);
+        let backlog_age_s = subscriber.backlog_age.map(|age| age.as_secs());
         all.push(Reader {
             backlog_age_s,
-            dead_letters: it.dead_letters,
-            parked: it.parked,
+            dead_letters: subscriber.dead_letters,
+            parked: subscriber.parked,
             ..reader
         });
     }
-    for it in &node.projections() {
-        let reader = reader(it.name, "projection", it.behind, it.quarantined.is_some());
-        all.push(Reader { dead_letters: it.dead_letters, ..reader });
+    for projection in &node.projections() {
+        let reader = reader(
+            projection.name,
+            "projection",
+            projection.behind,
+            projection.quarantined.is_some(),
+        );
+        all.push(Reader { dead_letters: projection.dead_letters, ..reader });
     }
-    all.sort_by_key(|it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
+    all.sort_by_key(|reader| Reverse((reader.is_stopped, reader.dead_letters, reader.behind)));
     all
 }

@@ -65,7 +65,8 @@ impl Evidence {
         let minutes = monitor.series(&minutes);
         let (minute, minutes, hot_streams, profile) =
             join4(minute, minutes, hot_streams::gather(monitor), profile::gather(monitor)).await;
-        let readers = Inventory::of(monitor.node()).events.values().flat_map(|it| &it.readers);
+        let readers =
+            Inventory::of(monitor.node()).events.values().flat_map(|event| &event.readers);
         let views = readers.filter(|(kind, _)| matches!(*kind, "projection" | "table"));
         let mut views: Vec<_> = views.map(|(_, name)| *name).collect();
         views.sort();
@@ -82,7 +83,10 @@ impl Evidence {
             if advice.is_empty() {
                 advice.extend(self.slow_network().or_else(|| self.slow_view()));
             }
-            advice = advice.into_iter().map(|it| self.busy_processor(&it).unwrap_or(it)).collect();
+            advice = advice
+                .into_iter()
+                .map(|advice| self.busy_processor(&advice).unwrap_or(advice))
+                .collect();
         }
         advice.extend(self.hot_stream(is_for_viewer));
         advice.extend(self.blocking_code());
@@ -93,15 +97,19 @@ impl Evidence {
     /// Replaces `advice` about a disk or the network, whose times include the wait for a processor.
     fn busy_processor(&self, advice: &Advice) -> Option<Advice> {
         let seconds = f64::from((*self.minute.seconds.first()?)?);
-        let waits =
-            self.minute.of(Metric::Processor).filter(|it| it.part.as_deref() == Some("waiting"));
+        let waits = self
+            .minute
+            .of(Metric::Processor)
+            .filter(|line| line.part.as_deref() == Some("waiting"));
         let (node, percent) = waits
-            .filter_map(|it| Some((it.subject.as_deref()?, (it.total() / seconds * 100.0).round())))
-            .filter(|it| {
-                advice.code == "slow-network"
-                    || advice.parameters.get("node").is_some_and(|node| node == it.0)
+            .filter_map(|line| {
+                Some((line.subject.as_deref()?, (line.total() / seconds * 100.0).round()))
             })
-            .find(|it| it.1 >= BUSY_PERCENT)?;
+            .filter(|(node, _)| {
+                advice.code == "slow-network"
+                    || advice.parameters.get("node").is_some_and(|named| named == node)
+            })
+            .find(|(_, percent)| *percent >= BUSY_PERCENT)?;
         Some(Advice {
             code: "busy-processor".to_owned(),
             parameters: parameters(&[("node", node.into()), ("percent", percent.into())]),
@@ -115,7 +123,9 @@ impl Evidence {
         let mut found = BTreeMap::new();
         for (part, ms, least) in SLOW_SYNCS {
             let lines = self.minute.of(Metric::SlowSyncs);
-            for line in lines.filter(|it| it.part.as_deref() == Some(part) && it.total() >= least) {
+            for line in
+                lines.filter(|line| line.part.as_deref() == Some(part) && line.total() >= least)
+            {
                 found
                     .entry(line.subject.as_deref().unwrap_or_default())
                     .or_insert((line.total(), ms));
@@ -138,9 +148,11 @@ impl Evidence {
     /// Each message that has passed `stage`, with its commands and their seconds there.
     fn in_stage(&self, stage: &'static str) -> impl Iterator<Item = (&str, f64, f64)> {
         let lines = self.minute.of(Metric::Stage);
-        lines.filter(move |it| it.part.as_deref() == Some(stage)).filter_map(|line| {
-            let commands =
-                self.minute.of(Metric::Commands).find(|it| it.subject == line.subject)?;
+        lines.filter(move |line| line.part.as_deref() == Some(stage)).filter_map(|line| {
+            let commands = self
+                .minute
+                .of(Metric::Commands)
+                .find(|commands| commands.subject == line.subject)?;
             Some((line.subject.as_deref()?, commands.total().round(), line.total()))
         })
     }
@@ -164,14 +176,14 @@ impl Evidence {
             Some((message, commands, mean_above(STAGE_MS_MAX, seconds * 1e3, commands)?))
         });
         let (message, commands, ms) = slow.max_by(|one, other| one.2.total_cmp(&other.2))?;
-        let lags = self.minute.of(Metric::Lag).filter(|it| it.total() > 0.0);
-        let lags = lags.filter_map(|it| Some((it.subject.as_deref()?, it.total())));
+        let lags = self.minute.of(Metric::Lag).filter(|line| line.total() > 0.0);
+        let lags = lags.filter_map(|line| Some((line.subject.as_deref()?, line.total())));
         let lags = lags.filter(|(name, _)| self.views.contains(name));
         let view = match self.views[..] {
             [only] => Some(only),
             _ => lags.max_by(|one, other| one.1.total_cmp(&other.1)).map(|(name, _)| name),
         };
-        let culprit = view.map_or("A projection or a table".to_owned(), |it| format!("`{it}`"));
+        let culprit = view.map_or("A projection or a table".to_owned(), |view| format!("`{view}`"));
         Some(Advice {
             code: "slow-view".to_owned(),
             parameters: parameters(&[
@@ -189,7 +201,7 @@ impl Evidence {
 
     fn hot_stream(&self, is_for_viewer: bool) -> Option<Advice> {
         let HotStreams { items, totals } = &self.hot_streams;
-        let hottest = items.iter().find(|it| it.heat.waited_ms > totals.waited_ms / 2.0)?;
+        let hottest = items.iter().find(|stream| stream.heat.waited_ms > totals.waited_ms / 2.0)?;
         let commands = hottest.heat.commands;
         let category = hottest.heat.category.as_deref();
         let ms = mean_above(WAIT_MS_MAX, hottest.heat.waited_ms, commands as f64)?;
@@ -201,7 +213,7 @@ impl Evidence {
             (None, Some(_)) => ("read model", "Narrow the condition with `tx.require`."),
             (None, None) => ("tag", "Use a tag that fewer commands share."),
         };
-        let named = name.map_or(format!("one {subject}"), |it| format!("the {subject} `{it}`"));
+        let named = name.map_or(format!("one {subject}"), |name| format!("the {subject} `{name}`"));
         Some(Advice {
             code: "hot-stream".to_owned(),
             parameters: parameters(&[
@@ -220,12 +232,13 @@ impl Evidence {
     }
 
     fn blocking_code(&self) -> Vec<Advice> {
-        let profile = self.profile.profile.as_ref().filter(|it| it.age_ms < PROFILE_AGE_MS_MAX);
+        let profile =
+            self.profile.profile.as_ref().filter(|profile| profile.age_ms < PROFILE_AGE_MS_MAX);
         let Some(profile) = profile else { return Vec::new() };
         let mut found = BTreeMap::<_, (u64, u64, f64)>::new();
         let mut calls = 0.0;
         // A table folds on a thread of its own.
-        for frame in profile.frames.iter().filter(|it| it.kind != "table") {
+        for frame in profile.frames.iter().filter(|frame| frame.kind != "table") {
             let (long, polls, longest) = found.entry((&*frame.kind, &*frame.name)).or_default();
             *long = long.saturating_add(frame.long_polls);
             *polls = polls.saturating_add(frame.polls);
@@ -258,14 +271,14 @@ impl Evidence {
 
     fn growing_lags(&self) -> impl Iterator<Item = Advice> {
         let has_enough = commands(&self.minutes) >= COMMANDS_MIN;
-        self.minutes.of(Metric::Lag).filter(move |_| has_enough).filter_map(|line| {
+        self.minutes.of(Metric::Lag).filter_map(move |line| {
             let reader = line.subject.as_deref()?;
             let lags = line.values.iter().copied();
             let lags: Vec<f32> = lags.collect::<Option<_>>()?;
             let from = *lags.first()?;
             let to = *lags.get(LAG_MINUTES)?;
             let grows = lags.is_sorted_by(|one, next| one < next) && to - from >= LAG_GROWTH_MIN;
-            grows.then(|| Advice {
+            (has_enough && grows).then(|| Advice {
                 code: "growing-lag".to_owned(),
                 parameters: parameters(&[
                     ("reader", reader.into()),

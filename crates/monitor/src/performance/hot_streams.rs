@@ -64,7 +64,7 @@ pub(super) fn gather(monitor: &Monitor) -> BoxFuture<'_, HotStreams> {
         let items = merged.into_iter().map(|((name, ..), heat)| HotStream { name, heat });
         let mut items: Vec<_> = items.collect();
         // As on each node, a conflict weighs as much as a millisecond.
-        let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;
+        let weight = |stream: &HotStream| stream.heat.waited_ms + stream.heat.conflicts as f64;
         items.sort_by(|one, other| weight(other).total_cmp(&weight(one)));
         items.truncate(LISTED_MAX);
         HotStreams { items, totals }

@@ -62,7 +62,7 @@ pub(super) fn answer(monitor: &Monitor) {
 }
 
 pub(super) async fn start(monitor: &Monitor, seconds: u64) -> Result<LastProfile, Fault> {
-    if !gather(monitor).await.profile.is_some_and(|it| it.is_running) {
+    if !gather(monitor).await.profile.is_some_and(|last| last.is_running) {
         let start = Start { id: monitor.node().host().random(), seconds };
         let (started, _): (Vec<bool>, _) = answered(monitor.ask_all(START, &start).await);
         if started.contains(&true) {
@@ -81,10 +81,10 @@ pub(super) fn gather(monitor: &Monitor) -> BoxFuture<'_, LastProfile> {
             .iter()
             .flatten()
             .min_by(|one, other| one.profile.age_ms.total_cmp(&other.profile.age_ms));
-        let newest = newest.map(|it| it.id);
+        let newest = newest.map(|node| node.id);
         let mut profile: Option<Profile> = None;
         for node in nodes {
-            match (node.filter(|it| Some(it.id) == newest), &mut profile) {
+            match (node.filter(|node| Some(node.id) == newest), &mut profile) {
                 (None, _) => {}
                 (Some(first), None) => profile = Some(first.profile),
                 (Some(OfNode { profile: mut part, .. }), Some(all)) => {

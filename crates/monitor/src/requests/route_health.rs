@@ -15,8 +15,8 @@ use super::causes::Causes;
 use crate::FailedRequest;
 use crate::series::store::FINE;
 
-/// A step is bad if one of this many requests has failed, in it and of late, without the refused ones.
-/// So many good requests end a run of bad steps.
+/// A step is bad if at least one in this many requests has failed, both in that step and recently. Requests with a 4xx
+/// status do not count. This many good requests end a run of bad steps.
 const ONE_IN: f32 = 20.0;
 
 /// The past weighs at most as much as this many good requests.
@@ -28,8 +28,11 @@ const FADING: f32 = 0.97;
 /// An outage of a few seconds, such as an election, touches at most two steps.
 const BAD_STEPS_MIN: u32 = 3;
 
-/// How long a finding outlasts its last bad step: with enough good requests, and without them.
-const QUIET_MS: [u64; 2] = [60_000, 600_000];
+/// How long a finding outlasts its last bad step if enough requests succeed.
+const QUIET_MS: u64 = 60_000;
+
+/// How long it does so otherwise.
+const OVER_MS: u64 = 600_000;
 
 /// How long the upgrade of all nodes may take.
 const UPGRADE_MS: u64 = 3_600_000;
@@ -89,23 +92,28 @@ impl RouteHealth {
         self.excess = (self.excess * FADING + excess).clamp(-EXCESS_MAX, EXCESS_MAX);
         let seems_bad = failed > 0.0 && excess >= 0.0;
         if seems_bad && self.excess >= 0.0 {
-            if let Some(before) = past.worked_in.as_ref().filter(|_| past.since_ms.is_none()) {
+            if past.since_ms.is_none()
+                && let Some(before) = &past.worked_in
+            {
                 let is_untried = past.worked_ms <= started_ms || (may_forward && leads);
                 past.release = (is_untried && before != build).then(|| build.name_beside(before));
             }
             past.since_ms.get_or_insert(at_ms.saturating_sub(FINE.step_ms).max(started_ms));
             past.failed_ms = at_ms;
-            self.bad_steps = self.bad_steps + 1;
+            self.bad_steps += 1;
             self.done_since = 0.0;
-            past.worked_in.take_if(|_| self.bad_steps >= BAD_STEPS_MIN);
+            if self.bad_steps >= BAD_STEPS_MIN {
+                past.worked_in = None;
+            }
         } else if done > 0.0 && !seems_bad {
             if !may_forward || led || past.worked_in.is_none() {
                 past.worked_in = Some(build.clone());
             }
             past.worked_ms = at_ms;
-            self.done_since = self.done_since + done;
+            self.done_since += done;
         }
-        let [is_quiet, is_over] = QUIET_MS.map(|ms| at_ms.abs_diff(past.failed_ms) > ms);
+        let is_quiet = at_ms.abs_diff(past.failed_ms) > QUIET_MS;
+        let is_over = at_ms.abs_diff(past.failed_ms) > OVER_MS;
         let has_ended = match self.bad_steps {
             BAD_STEPS_MIN.. => is_over || (is_quiet && self.done_since >= ONE_IN),
             // The failures of a rare route add up until a request succeeds.
@@ -119,13 +127,21 @@ impl RouteHealth {
     }
 
     pub(super) fn finding(&self) -> Option<Finding> {
-        let code = &self.last.as_ref().filter(|_| self.bad_steps >= BAD_STEPS_MIN)?.code;
+        if self.bad_steps < BAD_STEPS_MIN {
+            return None;
+        }
+        let code = &self.last.as_ref()?.code;
         let since = Timestamp::from_millis(self.past.since_ms?);
         let release = &self.past.release;
-        let start = release.as_ref().map_or(since.to_string(), |it| format!("the release {it}"));
+        let start =
+            release.as_ref().map_or(since.to_string(), |name| format!("the release {name}"));
         let message = format!("`{}` fails with `{code}` since {start}", self.route);
         let mut finding = FindingCode::RequestsFailing.finding(message).with("route", &self.route);
         finding.since = since;
-        Some(release.iter().fold(finding.with("error", code), |it, name| it.with("release", name)))
+        Some(
+            release
+                .iter()
+                .fold(finding.with("error", code), |finding, name| finding.with("release", name)),
+        )
     }
 }

@@ -41,7 +41,8 @@ impl NodeSeries {
         let (seconds, series) = store.select(query, now_ms);
         let mut series = Vec::from_iter(series.into_iter().map(line_of));
         let start_ms = query.start_ms(now_ms);
-        let changes = changes.iter().rev().filter(|it| query.has_changes && it.at_ms >= start_ms);
+        let changes =
+            changes.iter().rev().filter(|change| query.has_changes && change.at_ms >= start_ms);
         let mut changes = changes.cloned().collect();
         let mut left = QUESTION.bytes_max - FRAME_BYTES;
         let omitted = fit(&mut changes, &mut left) + fit(&mut series, &mut left);
@@ -75,7 +76,8 @@ pub(crate) fn merge(
             add(all, &values, &|a, b| combine(metric, a, b));
         }
         let offset_ms = clock_offset_ms(&waited, answer.now_ms);
-        let shift = |it: Change| Change { at_ms: on_own_clock(it.at_ms, offset_ms), ..it };
+        let shift =
+            |change: Change| Change { at_ms: on_own_clock(change.at_ms, offset_ms), ..change };
         changes.extend(answer.changes.into_iter().map(shift));
         truncated |= answer.is_truncated;
     }

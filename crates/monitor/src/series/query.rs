@@ -100,7 +100,7 @@ impl SeriesQuery {
     }
 
     pub(super) fn selects(&self, metric: Metric) -> bool {
-        self.selected.iter().take(Self::SELECTED_MAX).any(|it| it.0 == metric)
+        self.selected.iter().take(Self::SELECTED_MAX).any(|(selected, _)| *selected == metric)
     }
 
     /// The series of the result to which the series `key` is added.
@@ -109,8 +109,12 @@ impl SeriesQuery {
         let selected = self.selected.iter().take(Self::SELECTED_MAX);
         let group = |&(metric, split): &(Metric, Split)| Key {
             metric,
-            subject: key.subject.clone().filter(|_| matches!(split, Split::Subject | Split::Both)),
-            part: key.part.clone().filter(|_| matches!(split, Split::Part | Split::Both)),
+            subject: if matches!(split, Split::Subject | Split::Both) {
+                key.subject.clone()
+            } else {
+                None
+            },
+            part: if matches!(split, Split::Part | Split::Both) { key.part.clone() } else { None },
         };
         selected.filter(|(metric, _)| is_wanted && *metric == key.metric).map(group).collect()
     }

@@ -103,13 +103,14 @@ impl Store {
         }
         let mut messages = self.messages();
         for (mut key, value) in values {
-            if let Some(message) = key.subject.as_mut().filter(|_| key.metric.is_of_messages())
+            if key.metric.is_of_messages()
+                && let Some(message) = &mut key.subject
                 && !messages.contains(message)
             {
                 if messages.len() < MESSAGES_MAX {
-                    drop(messages.insert(message.clone()))
+                    messages.insert(message.clone());
                 } else {
-                    OTHER.clone_into(message)
+                    OTHER.clone_into(message);
                 }
             }
             if self.series.len() < SERIES_MAX || self.series.contains_key(&key) {
@@ -133,7 +134,8 @@ impl Store {
             let end_ms = (at_ms - at_ms % step_ms + step_ms).min(period.end);
             let length_ms = (end_ms - at_ms) as f32;
             let share = length_ms / (period.end - period.start) as f32;
-            let known = values.iter().filter(|it| !it.0.metric.is_level() || end_ms == period.end);
+            let known =
+                values.iter().filter(|(key, _)| !key.metric.is_level() || end_ms == period.end);
             let shares = known.map(|(key, value)| {
                 (key.clone(), if key.metric.is_level() { *value } else { value * share })
             });
@@ -164,7 +166,10 @@ impl Store {
         for _ in 0..passed {
             head.slot = (head.slot % resolution.steps + 1) % resolution.steps;
             let slot = resolution.slot(*head, 0);
-            self.series.values_mut().chain([&mut self.seconds]).for_each(|it| it[slot] = f32::NAN);
+            self.series
+                .values_mut()
+                .chain([&mut self.seconds])
+                .for_each(|values| values[slot] = f32::NAN);
         }
         head.step = step;
         resolution.slot(*head, 0)
@@ -194,7 +199,10 @@ impl Store {
         for (key, values) in &self.series {
             for group in query.groups_of(key) {
                 let total = sums.entry(group).or_insert_with(empty);
-                slots.iter().flatten().for_each(|&it| total[it] = sum(total[it], values[it]));
+                slots
+                    .iter()
+                    .flatten()
+                    .for_each(|&slot| total[slot] = sum(total[slot], values[slot]));
             }
         }
         let series = sums.into_iter().filter_map(|(key, values)| {

@@ -45,7 +45,7 @@ async fn search<A: Aggregate + Serialize>(
     };
     let mut origins =
         Origins { unsearched: base.as_ref().map_or(0, |_| after), ..Origins::default() };
-    let mut offset = base.as_ref().map_or(Offset::ZERO, |it| Offset(it.position.offset.0 - 1));
+    let mut offset = base.as_ref().map_or(Offset::ZERO, |base| Offset(base.position.offset.0 - 1));
     let mut state = base.map(|base| base.state);
     let mut before = state.as_ref().map(state_json).transpose()?;
     loop {
@@ -110,7 +110,7 @@ mod tests {
         for (index, state) in states.iter().enumerate() {
             note_changes(
                 &mut origins,
-                index.checked_sub(1).map(|it| &states[it]),
+                index.checked_sub(1).map(|earlier| &states[earlier]),
                 state,
                 index as u64 + 1,
             );

@@ -1,3 +1,5 @@
+//! Reads and checks the query parameters of the routes for operators.
+
 use axum::http::request::Parts;
 use catga_runtime::{At, HistoryCursor};
 use catga_vocabulary::{Position, Timestamp};

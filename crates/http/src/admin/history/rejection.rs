@@ -1,3 +1,5 @@
+//! The errors of the routes for operators, and their problem documents.
+
 use axum::http::StatusCode;
 use catga_runtime::StateError;
 use catga_vocabulary::{Fault, FaultCode};

@@ -39,7 +39,7 @@ fn is_hashed<I>() -> bool {
 }
 
 fn sort(items: &mut [Value]) {
-    items.sort_by_cached_key(|it| (it.as_number().and_then(Number::as_i128), it.to_string()));
+    items.sort_by_cached_key(|item| (item.as_number().and_then(Number::as_i128), item.to_string()));
 }
 
 fn number(number: Option<Number>, value: impl ToString) -> Value {

@@ -127,8 +127,9 @@ fn parse_state(text: &str) -> Result<(Option<SagaState>, SagaScope), String> {
 }
 
 fn parse_outcome(text: &str) -> Result<&'static str, String> {
-    let known =
-        ["reply", "rejection", "fault"].into_iter().find(|it| text.trim().eq_ignore_ascii_case(it));
+    let known = ["reply", "rejection", "fault"]
+        .into_iter()
+        .find(|outcome| text.trim().eq_ignore_ascii_case(outcome));
     known.ok_or_else(|| format!("expected {}, got `{text}`", OUTCOME.description))
 }
 

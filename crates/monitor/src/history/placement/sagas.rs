@@ -26,7 +26,8 @@ impl Placement<'_> {
         let run = self.sagas.get_mut(stream).expect("the saga is placed");
         let saga = run.saga;
         if change == "began" {
-            (run.plans, run.steps) = Default::default();
+            run.plans.clear();
+            run.steps.clear();
         } else if let Some((step, plan)) = step.zip(plan) {
             run.plans.insert(step, plan);
         }
@@ -35,11 +36,11 @@ impl Placement<'_> {
             None => self.causes[saga].name.as_deref(),
         };
         let (awaited, code) = Trails(self.node).result(event, command);
-        let is_undo = change.contains("compensat")
+        let is_compensation = change.contains("compensat")
             || json["isCompensation"] == true
             || (change == "called" && self.causes[saga].state != CauseState::Open);
-        let step = step.and_then(|step| self.step(stream, step, is_undo));
-        if ["retried", "skipped", "replaced", "accepted"].iter().any(|it| change.ends_with(it)) {
+        let step = step.and_then(|step| self.step(stream, step, is_compensation));
+        if ["retried", "skipped", "replaced", "accepted"].iter().any(|end| change.ends_with(end)) {
             let detail = json["operator"].as_str().map(str::to_owned);
             let repair = named(CauseKind::Repair, change, CauseState::Done);
             self.push(Some(step.unwrap_or(saga)), Cause { detail, ..repair });
@@ -83,25 +84,30 @@ impl Placement<'_> {
     }
 
     /// The cause of a step or of its compensation. None if the step runs nothing, or its plan is forgotten.
-    pub(super) fn step(&mut self, stream: &StreamName, step: u32, is_undo: bool) -> Option<Index> {
+    pub(super) fn step(
+        &mut self,
+        stream: &StreamName,
+        step: u32,
+        is_compensation: bool,
+    ) -> Option<Index> {
         let run = self.sagas.get(stream)?;
-        if let Some(known) = run.steps.get(&(step, is_undo)) {
+        if let Some(known) = run.steps.get(&(step, is_compensation)) {
             return Some(*known);
         }
         let saga = run.saga;
         let plan = run.plans.get(&step)?.clone();
         let (kind, name, detail) = match plan.kind {
-            _ if is_undo => (CauseKind::Compensation, plan.compensation?, plan.name),
+            _ if is_compensation => (CauseKind::Compensation, plan.compensation?, plan.name),
             "compensation" | "keep" | "deadline" => return None,
             kind => (CauseKind::Step, plan.name, kind.to_owned()),
         };
         let of_saga = self.causes[saga].saga.clone();
         let cause = named(kind, &name, CauseState::Open);
         let index = self.push(Some(saga), Cause { saga: of_saga, detail: Some(detail), ..cause });
-        if let Some(child) = plan.child.filter(|_| !is_undo) {
+        if !is_compensation && let Some(child) = plan.child {
             self.children.insert((child.command, child.key), index);
         }
-        self.sagas.get_mut(stream)?.steps.insert((step, is_undo), index);
+        self.sagas.get_mut(stream)?.steps.insert((step, is_compensation), index);
         Some(index)
     }
 }
