@@ -27,9 +27,15 @@ fn serve(first: Value, last: Value) -> String {
 
 #[test]
 fn tables_show_what_fails_on_another_node() {
-    let finding = json!({"code": "delivery-failing", "parameters": {"subscriber": "mail"}});
-    let items = ["mail", "bill"].map(|name| json!({"name": name, "state": "idle"}));
-    let all = json!({"items": items, "findings": [finding]});
+    let finding = json!({
+        "code": "delivery-failing", "parameters": {"subscriber": "mail"}, "node": "b", "sinceMs": 0, "blocking": false,
+    });
+    let items =
+        ["mail", "bill"].map(|name| json!({"name": name, "each": "cluster", "state": "idle"}));
+    let all = json!({
+        "items": items, "findings": [finding], "state": "serving", "unasked": 0, "nodes": [], "nowMs": 0,
+        "askedNode": "a", "term": 1, "log": "raft", "survives": "failover", "engineVersion": 1, "isChanging": false,
+    });
     let url = serve(all, Value::Null);
     for (command, shown) in
         [("subscribers list", "delivery-failing"), ("subscribers list", "not-on-this-node")]
