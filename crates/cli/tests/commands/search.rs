@@ -35,6 +35,7 @@ fn tables_show_what_fails_on_another_node() {
     let all = json!({
         "items": items, "findings": [finding], "state": "serving", "unasked": 0, "nodes": [], "nowMs": 0,
         "askedNode": "a", "term": 1, "log": "raft", "survives": "failover", "engineVersion": 1, "isChanging": false,
+        "node": "a",
     });
     let url = serve(all, Value::Null);
     for (command, shown) in
