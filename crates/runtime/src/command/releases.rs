@@ -35,30 +35,28 @@
 
 mod assessment;
 pub(crate) mod catalog;
+#[cfg(test)]
+mod fuzz;
 mod gate;
 mod registrations;
 mod schema;
 mod survey;
 
-#[cfg(test)]
-mod fuzz;
-
-pub(crate) use self::gate::ReleaseGate;
-pub(crate) use self::registrations::is_registration;
-pub(crate) use self::schema::{EventSchemas, Release};
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use catga_journal::{Filter, Journal, Page, Watermark};
-use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
+use catga_vocabulary::{Fault, FaultCode, NewEvent, Offset, RecordedEvent};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
-use self::assessment::Assessment;
+use self::assessment::{Assessment, BlockedSchema};
 use self::catalog::JournalCatalog;
+pub(crate) use self::gate::ReleaseGate;
 use self::registrations::Registrations;
+pub(crate) use self::registrations::is_registration;
 use self::schema::Schema;
+pub(crate) use self::schema::{EventSchemas, Release};
 use crate::base::context::NodeContext;
 
 /// What a node knows about its own event schemas and those of its peers.
@@ -99,6 +97,10 @@ struct SurveyResult {
     term: u64,
     assessment: Arc<Assessment>,
 }
+
+/// A changed schema of this node that has no registration yet.
+#[derive(Debug)]
+pub(crate) struct Unregistered<'a>(&'a Schema);
 
 impl Releases {
     /// Reads the registrations for a node that runs the release `own`.
@@ -260,5 +262,33 @@ impl Releases {
         change(&mut state);
         // The counter is read and advanced under the lock, so that two changes never get the same number.
         self.changes.advance(self.changes.get().next());
+    }
+
+    /// The schema of `event`, if it must be registered before the event is recorded.
+    pub(crate) fn unregistered(&self, event: &NewEvent) -> Option<Unregistered<'_>> {
+        let schema = self.own.schemas.iter().find(|own| own.is(&event.name, event.schema))?;
+        (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
+    }
+
+    /// The health warnings for the schemas that this node blocks in `term`.
+    pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
+        let Some(assessment) = self.assessment(term) else { return Vec::new() };
+        if !self.has_unregistered() || self.outdated().is_some() {
+            return Vec::new();
+        }
+
+        let warning = |blocked: &BlockedSchema| match &assessment.failed_transfer {
+            Some(failure) => format!(
+                "{blocked}, and {failure}: commands that record this event fail; let that node catch up, check its \
+                 disk, or stop it to begin the new schema"
+            ),
+            None => {
+                format!("{blocked}: this node records no such event until the upgrade is finished")
+            }
+        };
+        // Another node may have registered a schema since the assessment.
+        let still_blocked =
+            assessment.blocked.iter().filter(|blocked| !self.is_registered(&blocked.schema));
+        still_blocked.map(warning).collect()
     }
 }

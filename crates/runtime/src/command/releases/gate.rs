@@ -14,9 +14,8 @@ use std::time::Duration;
 
 use catga_vocabulary::{Fault, FaultCode, NewEvent, Outcome, Tx};
 
-use super::Releases;
 use super::assessment::BlockedSchema;
-use super::schema::Schema;
+use super::{Releases, Unregistered};
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
 use crate::command::admission::{Admission, AdmittedCommand};
@@ -27,10 +26,6 @@ use crate::command::forward::{Orderer, Placement, Receiver};
 /// The pause before a published event tries the gate again after a `NotLeader` fault.
 const PUBLISH_RETRY_WAIT: Duration = Duration::from_millis(10);
 
-/// A changed schema of this node that has no registration yet.
-#[derive(Debug)]
-pub(crate) struct Unregistered<'a>(&'a Schema);
-
 /// The kind of work that wants to record the events. While their schema is blocked, a caller gets a fault and a work
 /// item waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,36 +34,6 @@ enum Writer {
     Caller,
     /// A job, a saga or a subscriber, which can wait.
     Job,
-}
-
-impl Releases {
-    /// The schema of `event`, if it must be registered before the event is recorded.
-    pub(crate) fn unregistered(&self, event: &NewEvent) -> Option<Unregistered<'_>> {
-        let schema = self.own.schemas.iter().find(|own| own.is(&event.name, event.schema))?;
-        (schema.is_changed() && !self.is_registered(schema)).then_some(Unregistered(schema))
-    }
-
-    /// The health warnings for the schemas that this node blocks in `term`.
-    pub(crate) fn warnings(&self, term: u64) -> Vec<String> {
-        let Some(assessment) = self.assessment(term) else { return Vec::new() };
-        if !self.has_unregistered() || self.outdated().is_some() {
-            return Vec::new();
-        }
-
-        let warning = |blocked: &BlockedSchema| match &assessment.failed_transfer {
-            Some(failure) => format!(
-                "{blocked}, and {failure}: commands that record this event fail; let that node catch up, check its \
-                 disk, or stop it to begin the new schema"
-            ),
-            None => {
-                format!("{blocked}: this node records no such event until the upgrade is finished")
-            }
-        };
-        // Another node may have registered a schema since the assessment.
-        let still_blocked =
-            assessment.blocked.iter().filter(|blocked| !self.is_registered(&blocked.schema));
-        still_blocked.map(warning).collect()
-    }
 }
 
 /// Lets an effect pass once every member can read its events.
