@@ -7,7 +7,7 @@
 //! 2. [`admission`] gives the command an id and a deadline, or sheds it under overload. It also recognizes retries.
 //! 3. `durable/routing.rs` chooses the node, and [`forward`] sends the command there. A leader skips this step.
 //! 4. `durable/attempt.rs` runs the handler once. The handler loads aggregates through [`streams`], and reads the
-//!    [`views`] of its service.
+//!    [`read_models`] of its service.
 //! 5. [`effect`] turns the transaction into events, records and conditions. It lists the rules for every transaction.
 //! 6. [`commit`] proposes the effect, and waits for the verdict of the engine.
 //!
@@ -23,7 +23,7 @@
 //! | ids, hashes and errors | [`ids`], [`secrets`], [`payload_order`], [`faults`] |
 //! | what a transaction may use | [`jobs`], [`people`], [`indexes`], [`leases`] |
 //! | effects without a handler | [`publish`], [`direct_append`] |
-//! | commands that items run | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
+//! | commands of scheduled work | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
 //! | clusters | [`balance`], [`peer_effects`], [`clock_check`] |
 //! | other releases, moved modules and restores | [`releases`], [`schemas`], [`handled`], [`lineage`], [`hold`] |
 //! | health and shutdown | [`part`] |
@@ -115,7 +115,7 @@ pub(crate) struct Commands {
     /// Set once the handlers are registered.
     pub(crate) catalog: OnceLock<Weak<Catalog>>,
     /// Builds the journal records for a transaction's jobs. It is a function pointer, since this module must not
-    /// depend on the top-level `sends` module, which implements it.
+    /// depend on the top-level `jobs` module, which implements it.
     stage_sends: StageJobs,
 }
 

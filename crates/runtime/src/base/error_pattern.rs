@@ -2,8 +2,8 @@
 //! see a pattern under the name "cause".
 //!
 //! For example, `order 17 isn't there` and `order 18 isn't there` both become `order # isn't there`. Operators see
-//! failed items grouped by pattern, and repair a whole group at once. So the pattern keeps the details that may call for a
-//! different repair: a status code, the host of a URL, the name of a column, and the message of a nested error.
+//! failed items grouped by pattern, and repair a whole group at once. So the pattern keeps the details that may call
+//! for a different repair: a status code, the host of a URL, the name of a column, and the message of a nested error.
 
 #[cfg(test)]
 mod tests;

@@ -16,7 +16,7 @@
 //!   its oldest attempt.
 //! - [`suspects`] finds an item that crashes the process after every start.
 //! - [`streaks`] finds a job or a step that never succeeds.
-//! - [`safe_mode`] lets an operator start a node without its work items.
+//! - [`safe_mode`] lets an operator start a node without its subscribers, bridges and scheduled work.
 //! - [`metrics`] exports how long each piece of work has not advanced, and the number of findings.
 
 mod ages;

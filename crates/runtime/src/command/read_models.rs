@@ -2,7 +2,7 @@
 //!
 //! A view is a projection or a table. It folds events after they are applied, so it may lag behind the journal. This
 //! file has [`Views`], which waits until the views of one service have reached an offset. The folds themselves are in
-//! the feature folder [`views`](crate::read_models). [`catching_up`] has the wait of code without a `Tx`.
+//! the feature folder [`read_models`](crate::read_models). [`catching_up`] has the wait of code without a `Tx`.
 //!
 //! The children implement *guards*: each read of a handler with a `Tx` adds a condition to its effect. If an event has
 //! changed what the handler read, the effect does not count and the handler runs again.

@@ -256,8 +256,8 @@ impl Starting {
     }
 
     /// A backup still has the people who were erased after it was made, so this stage erases them again. Until then, no
-    /// peer may copy the journal. A restore therefore leaves a file in the data directory, the *restore point*. No other
-    /// node can join while that file exists, and this stage removes it.
+    /// peer may copy the journal. A restore therefore leaves a file in the data directory, the *restore point*. No
+    /// other node can join while that file exists, and this stage removes it.
     async fn restore(
         &mut self,
         commands: &Arc<Commands>,
@@ -428,7 +428,7 @@ impl Starting {
 
         let store = self.parts.views.take();
         let judgements = Box::pin(self.judge_views(commands, store.as_ref())).await?;
-        Box::pin(self.resume_tables(commands, judgements)).await?;
+        Box::pin(self.resume_tables(&commands.node, judgements)).await?;
         let Some(store) = store else { return Ok(None) };
         projections::store_proofs(&self.assembly.wiring.projectors, host).await;
         Box::pin(self.assembly.wiring.indexers.store_in(&store.index_files())).await;
@@ -480,11 +480,10 @@ impl Starting {
 
     async fn resume_tables(
         &mut self,
-        commands: &Commands,
+        node: &NodeContext,
         judgements: Vec<Judgement>,
     ) -> Result<(), StartError> {
         let Some(backend) = &self.assembly.wiring.table_backend else { return Ok(()) };
-        let node = &*commands.node;
         let tables = std::mem::take(&mut self.assembly.table_projectors);
         for (mut table, judgement) in tables.into_iter().zip(judgements) {
             if judgement == Judgement::Rebuild {

@@ -34,8 +34,8 @@ pub(super) struct Parameter {
 /// How long a finding lasts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// As long as its cause exists. Either a check stops reporting the finding, or the code that raised it clears it.
-    Cause,
+    /// As long as the problem exists. Either a check stops reporting the finding, or the code that raised it clears it.
+    Problem,
     /// For a day after it was last raised.
     Day,
     /// Until the node restarts.

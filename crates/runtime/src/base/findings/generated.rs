@@ -57,7 +57,7 @@ fn row_of_manual(row: &Declaration) -> String {
     let parameters =
         Vec::from_iter(row.parameters.iter().map(|Parameter { name, .. }| format!("`{name}`")));
     let lasts = match row.lifetime {
-        Lifetime::Cause => "",
+        Lifetime::Problem => "",
         Lifetime::Day => "a day",
         Lifetime::Process => "until a restart",
     };

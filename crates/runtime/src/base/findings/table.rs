@@ -19,94 +19,94 @@ use crate::FindingClass;
 findings! {
     NotReady, "critical" {
         /// The node is shutting down.
-        Draining = "draining" (), Cause, "A shutdown has begun on {node}";
+        Draining = "draining" (), Problem, "A shutdown has begun on {node}";
         /// Its journal has stopped.
-        JournalStopped = "journal-stopped" (), Cause, "The journal has stopped on {node}";
+        JournalStopped = "journal-stopped" (), Problem, "The journal has stopped on {node}";
         /// Its journal cannot record anything.
-        JournalUnavailable = "journal-unavailable" (), Cause, "{node} cannot record commands";
+        JournalUnavailable = "journal-unavailable" (), Problem, "{node} cannot record commands";
         /// It has not applied what the cluster has committed 10 s ago, or it
         /// [cannot write a table](../reference/view-rules.md#a-table-that-cannot-be-written) that a peer can write.
         /// Or it [builds](../reference/index-rules.md#builds) the indexes of an aggregate, or
         /// [cannot write](../reference/index-rules.md#a-full-disk) them.
-        NodeBehind = "node-behind" (), Cause, "{node} has not caught up";
+        NodeBehind = "node-behind" (), Problem, "{node} has not caught up";
         /// Another process has taken its name, or its journal
         /// [does not continue its backups](backup.md#when-a-node-refuses-to-serve).
         NodeSuperseded = "node-superseded" (), Process, "Another process or journal has superseded {node}";
         /// It [cannot read](upgrade.md#events-that-change) events that the cluster records.
-        ReleaseOutdated = "release-outdated" (), Cause, "The release of {node} is outdated";
+        ReleaseOutdated = "release-outdated" (), Problem, "The release of {node} is outdated";
     }
 
     NeedsOperator, "critical" {
         /// Less than 256 MiB are [free](monitor.md#disk-space).
-        DiskSpaceLow = "disk-space-low" (), Cause, "Disk space is low on {node}";
+        DiskSpaceLow = "disk-space-low" (), Problem, "Disk space is low on {node}";
         /// A disk is full, slow or corrupt, the archive has lost its segments, the history cannot be compressed, old
         /// checkpoints, segments or backups cannot be removed (backups: for two days after the last attempt), the store
         /// is nearly full, or a node of the application runs on another journal.
-        JournalDegraded = "journal-degraded" (), Cause, "The journal needs care on {node}";
+        JournalDegraded = "journal-degraded" (), Problem, "The journal needs care on {node}";
         /// A member of a Raft cluster has been unreachable for a minute. Nodes with operator routes report it.
-        MemberUnreachable = "member-unreachable" (pub member), Cause, "{node} cannot reach {member}";
+        MemberUnreachable = "member-unreachable" (pub member), Problem, "{node} cannot reach {member}";
         /// A fold of the projection [has failed](../reference/view-rules.md#projections-that-fail), or the indexes of
         /// an aggregate [have stopped](../reference/index-rules.md#streams-that-fail).
-        ProjectionStopped = "projection-stopped" (pub projection), Cause,
+        ProjectionStopped = "projection-stopped" (pub projection), Problem,
             "The projection {projection} has stopped on {node}";
         /// Callers [get server errors](dashboard.md#routes-that-fail). `catga performance slow` has the last one.
-        RequestsFailing = "requests-failing" (pub route, pub error, pub release), Cause,
+        RequestsFailing = "requests-failing" (pub route, pub error, pub release), Problem,
             "{route} fails with {error} on {node}";
         /// Sagas are [paused](operating-sagas.md#health).
-        SagasPaused = "sagas-paused" (), Cause, "Sagas are paused";
+        SagasPaused = "sagas-paused" (), Problem, "Sagas are paused";
         /// Sagas are [stuck](operating-sagas.md#health).
-        SagasStuck = "sagas-stuck" (), Cause, "Sagas are stuck";
+        SagasStuck = "sagas-stuck" (), Problem, "Sagas are stuck";
         /// The subscriber is [paused](../reference/subscriber-rules.md#findings).
-        SubscriberPaused = "subscriber-paused" (pub subscriber), Cause, "The subscriber {subscriber} is paused";
+        SubscriberPaused = "subscriber-paused" (pub subscriber), Problem, "The subscriber {subscriber} is paused";
         /// The table [has stopped](../reference/view-rules.md#when-a-table-stops).
-        TableStopped = "table-stopped" (pub table), Cause, "The table {table} has stopped on {node}";
+        TableStopped = "table-stopped" (pub table), Problem, "The table {table} has stopped on {node}";
     }
 
     NeedsOperator, "warning" {
         /// [Scheduled backups](backup.md#when-backups-fail) fail or hang, or their directory has only backups of
         /// other journals.
-        BackupsFailing = "backups-failing" (), Cause, "Scheduled backups fail on {node}";
+        BackupsFailing = "backups-failing" (), Problem, "Scheduled backups fail on {node}";
         /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
         /// an operator makes a backup.
-        BackupsUnusable = "backups-unusable" (), Cause, "No backups can be made on {node}";
+        BackupsUnusable = "backups-unusable" (), Problem, "No backups can be made on {node}";
         /// Its [circuit breaker](../reference/outside-calls.md#monitoring) is open.
-        BreakerOpen = "breaker-open" (pub system), Cause, "Calls of {system} are refused on {node}";
+        BreakerOpen = "breaker-open" (pub system), Problem, "Calls of {system} are refused on {node}";
         /// Its [queue of calls](../reference/outside-calls.md#monitoring) is nearly full.
-        CallsWaiting = "calls-waiting" (pub system), Cause, "Calls of {system} wait on {node}";
+        CallsWaiting = "calls-waiting" (pub system), Problem, "Calls of {system} wait on {node}";
         /// The node's certificate for its peers expires soon.
-        CertificateExpiring = "certificate-expiring" (), Cause, "A certificate expires soon on {node}";
+        CertificateExpiring = "certificate-expiring" (), Problem, "A certificate expires soon on {node}";
         /// The node has refused a new certificate for its peers.
-        CertificateRefused = "certificate-refused" (), Cause, "A certificate was refused on {node}";
+        CertificateRefused = "certificate-refused" (), Problem, "A certificate was refused on {node}";
         /// Its [checkpoints](../reference/view-rules.md#checkpoints) fail.
-        CheckpointFailing = "checkpoint-failing" (pub projection), Cause, "Checkpoints of {projection} fail on {node}";
+        CheckpointFailing = "checkpoint-failing" (pub projection), Problem, "Checkpoints of {projection} fail on {node}";
         /// The members do not confirm the wall clock of this node, which leads or asks for a lease.
-        ClockDiffers = "clock-differs" (), Cause, "The members do not confirm the clock of {node}";
+        ClockDiffers = "clock-differs" (), Problem, "The members do not confirm the clock of {node}";
         /// The server cannot read its API keys or token keys, and uses the former ones.
-        CredentialsUnreadable = "credentials-unreadable" (), Cause, "{node} cannot read the keys for authentication";
+        CredentialsUnreadable = "credentials-unreadable" (), Problem, "{node} cannot read the keys for authentication";
         /// This node [cannot write the cursor](../reference/subscriber-rules.md#cursors) of a subscriber with `each =
         /// "node"` to its disk.
-        CursorUnwritten = "cursor-unwritten" (pub subscriber), Cause, "{node} cannot write the cursor of {subscriber}";
+        CursorUnwritten = "cursor-unwritten" (pub subscriber), Problem, "{node} cannot write the cursor of {subscriber}";
         /// The subscriber has [dead letters](dead-letters.md).
-        DeadLetters = "dead-letters" (pub subscriber), Cause, "The subscriber {subscriber} has dead letters";
+        DeadLetters = "dead-letters" (pub subscriber), Problem, "The subscriber {subscriber} has dead letters";
         /// An [event keeps failing](../guide/projections-and-subscribers.md#events-that-fail).
-        DeliveryFailing = "delivery-failing" (pub subscriber), Cause, "Deliveries to {subscriber} keep failing";
+        DeliveryFailing = "delivery-failing" (pub subscriber), Problem, "Deliveries to {subscriber} keep failing";
         /// Timers fire late, since no leader has recorded a [downtime](../reference/schedule-rules.md#downtimes).
         DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
         /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
-        EventSchemaHeld = "event-schema-held" (), Cause, "A changed event waits for the upgrade";
+        EventSchemaHeld = "event-schema-held" (), Problem, "A changed event waits for the upgrade";
         /// See [what delays forgetting](../reference/retention-rules.md#what-delays-forgetting).
-        ForgettingOverdue = "forgetting-overdue" (), Cause, "Forgetting is overdue";
+        ForgettingOverdue = "forgetting-overdue" (), Problem, "Forgetting is overdue";
         /// No running node has this [handler](backends.md#balanced-execution).
-        HandlerMissing = "handler-missing" (pub command), Cause, "No node has a handler for {command}";
+        HandlerMissing = "handler-missing" (pub command), Problem, "No node has a handler for {command}";
         /// The server has refused new files for HTTPS, and uses its former certificate.
-        HttpsFilesRefused = "https-files-refused" (), Cause, "The files for HTTPS were refused on {node}";
+        HttpsFilesRefused = "https-files-refused" (), Problem, "The files for HTTPS were refused on {node}";
         /// The application does not export the message, or not in [this version](../reference/calls.md#releases). One
         /// that is down is `work-failing`.
-        ImportMismatch = "import-mismatch" (pub application, message), Cause, "{application} lacks an imported message";
+        ImportMismatch = "import-mismatch" (pub application, message), Problem, "{application} lacks an imported message";
         /// The application has [lost its journal](../reference/calls.md#restores), which was in memory.
         ImportRestarted = "import-restarted" (pub application), Day, "{application} has lost its journal";
         /// The application has [another journal](../reference/calls.md#restores) than before.
-        ImportRestored = "import-restored" (pub application), Cause, "{application} was restored";
+        ImportRestored = "import-restored" (pub application), Problem, "{application} was restored";
         /// [Several journals](../reference/calls.md#one-journal-for-each-name) have answered for it in turn, so a
         /// command may take effect twice.
         ImportSeveralJournals = "import-several-journals" (pub application), Day, "{application} has several journals";
@@ -116,85 +116,85 @@ findings! {
         /// than ten minutes.
         LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
         /// The process has 80 % of the [memory](monitor.md#memory) of its container or machine.
-        MemoryLow = "memory-low" (), Cause, "Memory is low on {node}";
+        MemoryLow = "memory-low" (), Problem, "Memory is low on {node}";
         /// A table or queue has reached 80 % of its [limit](../reference/limits.md).
-        NearlyFull = "nearly-full" (pub what), Cause, "The limit of {what} is nearly reached on {node}";
+        NearlyFull = "nearly-full" (pub what), Problem, "The limit of {what} is nearly reached on {node}";
         /// This build [cannot run](operating-sagas.md#health) some open sagas or jobs.
-        RehearsalFailed = "rehearsal-failed" (), Cause, "The build of {node} cannot run some open sagas or jobs";
+        RehearsalFailed = "rehearsal-failed" (), Problem, "The build of {node} cannot run some open sagas or jobs";
         /// The journal or its database has gone back, and its background work is [held](operating-sagas.md#health).
-        RestoredJobsHeld = "restored-jobs-held" (), Cause, "Background work is held until an operator resumes it";
+        RestoredJobsHeld = "restored-jobs-held" (), Problem, "Background work is held until an operator resumes it";
         /// No running node has this [saga](backends.md#balanced-execution).
-        SagaMissing = "saga-missing" (), Cause, "No node has the code of a saga";
+        SagaMissing = "saga-missing" (), Problem, "No node has the code of a saga";
         /// An [occurrence](../reference/schedule-rules.md#occurrences) is overdue.
-        ScheduleOverdue = "schedule-overdue" (schedule), Cause, "The schedule {schedule} is overdue";
+        ScheduleOverdue = "schedule-overdue" (schedule), Problem, "The schedule {schedule} is overdue";
         /// The saga of its last [occurrence](../reference/schedule-rules.md#occurrences) has not succeeded.
-        ScheduleRejected = "schedule-rejected" (schedule), Cause, "The last occurrence of a schedule has failed";
+        ScheduleRejected = "schedule-rejected" (schedule), Problem, "The last occurrence of a schedule has failed";
         /// The journal has [schedules](operating-sagas.md#health) that the leader lacks.
-        SchedulesUnknown = "schedules-unknown" (), Cause, "The leader lacks some schedules";
+        SchedulesUnknown = "schedules-unknown" (), Problem, "The leader lacks some schedules";
         /// [Jobs](operating-sagas.md#health) are dead letters.
-        SendsDead = "sends-dead" (), Cause, "Jobs are dead letters";
+        SendsDead = "sends-dead" (), Problem, "Jobs are dead letters";
         /// [Jobs](operating-sagas.md#health) keep failing.
-        SendsFailing = "sends-failing" (), Cause, "Jobs keep failing";
+        SendsFailing = "sends-failing" (), Problem, "Jobs keep failing";
         /// A saga that a job or an inbox began has ended with a fault, as forbidden, or at its deadline. The log names each one.
         SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
         /// [Steps of sagas](operating-sagas.md#health) keep failing.
-        StepsFailing = "steps-failing" (), Cause, "Steps of sagas keep failing";
+        StepsFailing = "steps-failing" (), Problem, "Steps of sagas keep failing";
         /// [Hand it over or remove it](../guide/projections-and-subscribers.md#renaming-or-removing-a-subscriber).
-        SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Cause, "A subscriber has no owner";
+        SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Problem, "A subscriber has no owner";
         /// The table has [dead letters](../reference/view-rules.md#dead-letters-of-a-table).
-        TableDeadLetters = "table-dead-letters" (pub table), Cause, "The table {table} has dead letters";
+        TableDeadLetters = "table-dead-letters" (pub table), Problem, "The table {table} has dead letters";
         /// The table [cannot keep up](../reference/limits.md#tables-that-cannot-keep-up), and has slowed commands for
         /// 10 s. Or the indexes of an aggregate [lag](../reference/index-rules.md#consistency).
-        TableSlow = "table-slow" (pub table), Cause, "The table {table} slows all commands";
+        TableSlow = "table-slow" (pub table), Problem, "The table {table} slows all commands";
         /// A collector is named but [cannot be used](telemetry.md#variables), such as by gRPC in a build without it.
         /// Correct the variable, or set `OTEL_SDK_DISABLED=true`.
         TracesOff = "traces-off" (), Process, "Traces are off on {node}";
         /// The read model [lacks events](../reference/view-rules.md#where-a-view-came-from), or the indexes of an
         /// aggregate have [streams that fail](../reference/index-rules.md#streams-that-fail).
-        ViewIncomplete = "view-incomplete" (projection, table), Cause, "A read model lacks events on {node}";
+        ViewIncomplete = "view-incomplete" (projection, table), Problem, "A read model lacks events on {node}";
         /// [Background work](#background-work) keeps failing, such as the
         /// [saves of indexes](../reference/index-rules.md#a-full-disk).
-        WorkFailing = "work-failing" (pub kind, pub name), Cause, "The {kind} {name} keeps failing on {node}";
+        WorkFailing = "work-failing" (pub kind, pub name), Problem, "The {kind} {name} keeps failing on {node}";
         /// This follower has had a schedule, a subscriber, an outbox or an inbox for 2 minutes, and the leader has not
         /// started it.
-        WorkNotStarted = "work-not-started" (pub kind, pub name), Cause, "The leader has not started work of {node}";
+        WorkNotStarted = "work-not-started" (pub kind, pub name), Problem, "The leader has not started work of {node}";
         /// An operator has [paused](pauses.md) this work. Resume it.
-        WorkPaused = "work-paused" (pub kind, pub name), Cause, "An operator has paused the {kind} {name}";
+        WorkPaused = "work-paused" (pub kind, pub name), Problem, "An operator has paused the {kind} {name}";
         /// [Background work](#background-work) does not advance.
-        WorkStalled = "work-stalled" (pub kind, pub name), Cause, "The {kind} {name} does not advance on {node}";
+        WorkStalled = "work-stalled" (pub kind, pub name), Problem, "The {kind} {name} does not advance on {node}";
     }
 
     NeedsOperator, "info" {
         /// A part of this [module](../guide/modules.md) has a health warning.
-        ModuleDegraded = "module-degraded" (pub module), Cause, "The module {module} is degraded on {node}";
+        ModuleDegraded = "module-degraded" (pub module), Problem, "The module {module} is degraded on {node}";
         /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
         /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`.
-        SpansDropped = "spans-dropped" (), Cause, "The collector takes no spans of {node}";
+        SpansDropped = "spans-dropped" (), Problem, "The collector takes no spans of {node}";
         /// A new executable [folds all events again](../reference/view-rules.md#a-new-executable), and the node serves
         /// the checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. That ends by
         /// itself, unless the warning asks for disk space, or names an event that the new code cannot fold.
-        ViewRefolding = "view-refolding" (pub projection), Cause,
+        ViewRefolding = "view-refolding" (pub projection), Problem,
             "The projection {projection} is folded again on {node}";
     }
 
     NeedsProgrammer, "warning" {
         /// A check of `node.register_check` has a bug.
-        CheckPanicked = "check-panicked" (), Cause, "A health check has panicked on {node}";
+        CheckPanicked = "check-panicked" (), Problem, "A health check has panicked on {node}";
         /// A layer has rotated a cookie at the [recheck of a stream](../reference/http.md#streams-behind-layers).
         CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
-        ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
+        ProjectionLarge = "projection-large" (pub projection), Problem, "The projection {projection} is large";
         /// [Sagas](operating-sagas.md#health) are past half of the limits of a run.
-        SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
+        SagasLarge = "sagas-large" (), Problem, "Sagas approach the limits of a run";
         /// The command of an [occurrence](../reference/schedule-rules.md#occurrences) could not be made: that crashes the
         /// process, or a former release has skipped the occurrence.
-        ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
+        ScheduleSkipped = "schedule-skipped" (schedule), Problem, "A schedule has skipped an occurrence";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
         /// A rebuild might give another result: another program has changed the table, a dead letter was stored after
         /// newer events, or an earlier release has left this warning. The read model is served until you
         /// [rebuild or accept it](../reference/view-rules.md#where-a-view-came-from).
-        ViewUnproven = "view-unproven" (projection, table), Cause, "A read model may be wrong on {node}";
+        ViewUnproven = "view-unproven" (projection, table), Problem, "A read model may be wrong on {node}";
     }
 }

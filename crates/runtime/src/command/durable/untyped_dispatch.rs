@@ -18,9 +18,8 @@ use super::faults::unreadable_answer;
 use super::routing::{Route, Routed, Router};
 use super::run::{Execution, Run};
 use super::typed_call::{CallOf, LayeredService, TypedCall, UntypedAnswer};
-use crate::base::context::check_incarnation;
+use crate::base::context::{NodeContext, check_incarnation};
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
-use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
 use crate::command::catalog::JoinedHandlers;
 use crate::command::forward::{
@@ -110,7 +109,7 @@ impl UntypedDispatch {
 
         if !versions.is_own_build(&commands.node, command.build)
             && let Err(unread) = versions.schemas.check_whole(command.version, &command.payload)
-            && let Err(fault) = Box::pin(unless_recorded(commands, &run.call, unread)).await
+            && let Err(fault) = Box::pin(unless_recorded(&commands.node, &run.call, unread)).await
         {
             return refusal(command, fault);
         }
@@ -145,11 +144,11 @@ fn refusal(command: &ForwardedCommand, fault: Fault) -> ForwardResponse {
 /// Fails with `unread`, unless `call` is a retry whose answer is recorded. Another release may have run the command, so
 /// its retry must not be told that it was not executed.
 async fn unless_recorded(
-    commands: &Commands,
+    node: &NodeContext,
     call: &AdmittedCommand<'_>,
     unread: Fault,
 ) -> Result<(), Fault> {
-    let journal = commands.node.current_journal().await?;
+    let journal = node.current_journal().await?;
     journal.recorded(call.id, call.key.as_ref()).await?.map(drop).ok_or(unread)
 }
 

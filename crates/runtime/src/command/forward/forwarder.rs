@@ -163,7 +163,9 @@ impl Forwarder {
             _ => leader_call.send(to, request).await,
         };
 
-        if let (Some(stopwatch), Ok(Some(answer))) = (call.stopwatch, &mut sent) {
+        if let Some(stopwatch) = call.stopwatch
+            && let Ok(Some(answer)) = &mut sent
+        {
             stopwatch.answered_by(to, answer.stages.take());
         }
         if let Err(Resolution::Failed(fault)) = &sent {

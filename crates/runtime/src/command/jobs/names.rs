@@ -36,7 +36,7 @@ pub(crate) struct Replaced {
 }
 
 /// The fields that a command needs from the record of a job. Their tags must match those of `JobRecord` in the
-/// feature folder `sends`, which documents all fields.
+/// feature folder `jobs`, which documents all fields.
 #[derive(Message)]
 pub(super) struct WaitingJob {
     #[prost(message, required, tag = "1")]

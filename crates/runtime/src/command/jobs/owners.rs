@@ -15,7 +15,7 @@ pub(crate) const OPEN: &str = "catga.agenda/send-open/";
 pub(crate) const ENDED: &str = "catga.agenda/send-ended/";
 
 /// The fields that a command needs from a status. Their tags must match those of `KeptStatus` in the feature folder
-/// `sends`.
+/// `jobs`.
 #[derive(Message)]
 struct OwnedStatus {
     #[prost(uint64, tag = "4")]

@@ -2,10 +2,11 @@
 //!
 //! Suppose that a handler counts the bookings, while other commands cancel bookings without reading anything. Nothing
 //! makes those commands queue, so under load one of them would come between each count and its commit. The handler
-//! therefore begins a *shield* on its conditions. An effect that would break one of them is proposed only after the shield.
+//! therefore begins a *shield* on its conditions. An effect that would break one of them is proposed only after the
+//! shield.
 //!
-//! An effect that has a shield of its own waits only for older shields, so shields cannot wait for each other. Correctness
-//! depends only on the conditions: an effect that passes a shield merely causes another run.
+//! An effect that has a shield of its own waits only for older shields, so shields cannot wait for each other.
+//! Correctness depends only on the conditions: an effect that passes a shield merely causes another run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

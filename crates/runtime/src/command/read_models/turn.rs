@@ -1,8 +1,8 @@
 //! Lets the handlers whose guards have failed take turns, so that each of them commits after a few runs.
 //!
 //! For example, 64 commands count the bookings in one projection, and each adds a booking. One commits, and the others
-//! queue at that projection. Each then runs with a [shield](super::shields) on its conditions. Effects that were proposed
-//! before the shield can still make that run fail, so the handler keeps its turn until it has an answer.
+//! queue at that projection. Each then runs with a [shield](super::shields) on its conditions. Effects that were
+//! proposed before the shield can still make that run fail, so the handler keeps its turn until it has an answer.
 //!
 //! A handler begins its shield after the wait for its turn, and then waits for no stream. The effects that its shield
 //! delays may therefore keep their permits.

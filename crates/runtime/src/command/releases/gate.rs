@@ -133,8 +133,8 @@ impl ReleaseGate {
     /// Waits until none of `schemas` is blocked, and registers them. `as_leader` is true for work that runs only
     /// while this node leads.
     ///
-    /// The loop waits for an assessment (a result of the survey) that was made during this call, and that blocks none of
-    /// the schemas back. It gives up at the deadline `until`, and when the leadership changes.
+    /// The loop waits for an assessment (a result of the survey) that was made during this call, and that blocks none
+    /// of the schemas back. It gives up at the deadline `until`, and when the leadership changes.
     async fn pass(
         &self,
         schemas: &[Unregistered<'_>],

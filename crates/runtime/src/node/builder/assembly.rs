@@ -333,7 +333,7 @@ impl Assembly {
     }
 
     /// Reserves the name of a bridge. Adds a fault if the name is blank, or if a subscriber or another bridge has it.
-    fn claim_bridge_name(&mut self, name: &'static str) {
+    pub(super) fn claim_bridge_name(&mut self, name: &'static str) {
         if name.trim().is_empty() {
             let reason = "it needs a name, under which the journal stores its progress".to_owned();
             self.wiring.faults.push(StartFault::Bridge { name, reason });

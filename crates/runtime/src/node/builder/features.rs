@@ -1,5 +1,5 @@
-//! The methods of the [`Builder`] that turn on optional features, such as tenants, backups, schedules, bridges, imports,
-//! shards and modules, and those that declare what has changed since former releases.
+//! The methods of the [`Builder`] that turn on optional features, such as tenants, backups, schedules, bridges,
+//! imports, shards and modules, and those that declare what has changed since former releases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,8 +98,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// The journal lacks commands and their idempotency keys, so a command that a client retries runs again. Unless the
     /// journal is new, its background work waits for [`Node::resume_restored`].
     ///
-    /// Give the option to all nodes. It counts for one start, and again only after a start without it. So an option that
-    /// is forgotten in a deployment hides no later loss.
+    /// Give the option to all nodes. It counts for one start, and again only after a start without it. So an option
+    /// that is forgotten in a deployment hides no later loss.
     #[must_use]
     pub fn found_anyway(mut self) -> Self {
         self.options.founds_anyway = true;
@@ -230,8 +230,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Declares that the subscriber, outbox or inbox `name` was called `former`. It continues at the cursor of `former`,
-    /// with its dead letters and idempotency keys. After a rollback, `former` takes them back.
+    /// Declares that the subscriber, outbox or inbox `name` was called `former`. It continues at the cursor of
+    /// `former`, with its dead letters and idempotency keys. After a rollback, `former` takes them back.
     ///
     /// Without this or [`retired_subscriber`](Self::retired_subscriber), the start is refused if a subscriber with a
     /// cursor is gone and a new one takes its events.

@@ -58,7 +58,7 @@ pub(super) fn add_module(assembly: &mut Assembly, name: &'static str, steps: Vec
     let after = ModuleParts::of(name, &assembly.subscriber_names, &mut assembly.wiring);
 
     let mut add_fault = |why: &str| {
-        let value = format!("{:?}", name);
+        let value = format!("{name:?}");
         let why = why.to_owned();
         assembly.wiring.faults.push(StartFault::BadOption { option: "module", value, why });
     };

@@ -237,8 +237,9 @@ impl JournalCatalog {
 
     /// A version other than `own` that a message of `command` in `inbox` may have, if the message names none.
     ///
-    /// Suppose that version 2 of `charge` counts cents, and version 1 euros. A node of version 1 has no past schema that
-    /// would warn it. So the release with version 2 lists that version in its record, before any of its handlers runs.
+    /// Suppose that version 2 of `charge` counts cents, and version 1 euros. A node of version 1 has no past schema
+    /// that would warn it. So the release with version 2 lists that version in its record, before any of its handlers
+    /// runs.
     pub(crate) fn other_version(&self, inbox: &str, command: &str, own: u32) -> Option<u32> {
         if self.is_stale() {
             // A journal with a local replica reads its records at once. After an error, the next message tries again.

@@ -5,7 +5,8 @@
 //! journal has it: any one of these effects may fail.
 //!
 //! The release is recorded too, so that a rollback to it starts. On a journal without entries, that record goes with
-//! the first one. A journal with data and no catalog *adopts* the types of the release, as if they had written the data.
+//! the first one. A journal with data and no catalog *adopts* the types of the release, as if they had written the
+//! data.
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
