@@ -1,4 +1,5 @@
-//! The scheduler runs work items, such as jobs and sagas, when they are due. Its code names no kind of work.
+//! The scheduler runs *scheduled work* when it is due. There are two kinds, jobs and sagas, and its code names neither.
+//! One job or one saga is a *work item*.
 //!
 //! An item has one record in the journal, with its state. While it has pending work, it also has a *pointer*: a second
 //! record, whose key says when the item is due. The scheduler reads the pointers in the order of their times, and
@@ -21,7 +22,7 @@
 //! - [`waiting_room`] keeps the due items that wait for another application, and a [`gate`] says when they may call it.
 //!   It also keeps those that a circuit breaker or a rate limit has [refused](refusals), until their [`turnstile`]
 //!   turn.
-//! - [`supervision`] repeats a task of the scheduler after a fault.
+//! - [`Scheduler::supervise`] repeats a task of the scheduler after a fault or a panic, with a backoff.
 //! - [`work_counts`] counts the open items, and reports their problems.
 //! - [`drain`] stops the scheduler.
 //!
@@ -60,19 +61,20 @@ mod scanner;
 pub(crate) mod scheduled_work;
 pub(crate) mod slots;
 pub(crate) mod stored_command;
-mod supervision;
 pub(crate) mod time;
 pub(crate) mod turnstile;
 pub(crate) mod waiting_room;
 pub(crate) mod work_counts;
 pub(crate) mod workers;
 
+use std::future::pending;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use catga_host::BoxFuture;
 use catga_journal::Journal;
-use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StreamName};
+use catga_vocabulary::{CatchPanic, Fault, NO_CONTEXT, Offset, StreamName};
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -82,11 +84,11 @@ use self::downtime::LastReading;
 use self::drain::Drain;
 use self::inspection::CrashedInspections;
 use self::runner::Runner;
-pub(crate) use self::supervision::NO_TIME_LIMIT;
 use self::time::Now;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
-use crate::base::supervisor::WorkKind;
+use crate::base::race::unless;
+use crate::base::supervisor::{BACKOFF, Work, WorkKind};
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
 use crate::command::commit::Writes;
@@ -94,6 +96,12 @@ use crate::command::commit::Writes;
 /// A `Watermark` is an offset that tasks can wait for. The scheduler also uses watermarks as one-time signals, and
 /// gives such a signal by advancing the watermark to this value.
 pub(crate) const SIGNALLED: Offset = Offset(1);
+
+/// A time limit so long that it does not matter, for an attempt whose parts have time limits of their own.
+pub(crate) const NO_TIME_LIMIT: Duration = Duration::from_hours(365 * 24);
+
+/// The outage of a task is over once the task has run for this long without a fault.
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// Futures that run concurrently within one task. They are boxed, since the code of `FuturesUnordered` would be
 /// compiled again for each type of future.
@@ -122,6 +130,9 @@ pub(crate) struct Scheduler {
     /// The runners of this node, for the fill levels of their waiting rooms.
     runners: Mutex<Vec<Weak<Runner>>>,
 }
+
+/// Makes the future of a task. It is called again for each retry.
+type Task<'a> = Box<dyn Fn() -> BoxFuture<'a, Result<(), Fault>> + Send + Sync + 'a>;
 
 impl Scheduler {
     pub(crate) fn new(
@@ -197,6 +208,66 @@ impl Scheduler {
         let catalog = self.catalog.clone();
         let joined = self.joined_handlers.clone();
         Arc::new(Handlers { commands: self.commands.clone(), catalog, joined })
+    }
+
+    /// Repeats `operation` until it succeeds, and returns its output. Returns `None` if the node drains first.
+    ///
+    /// From the second failure on, faults and panics are reported as an outage of `work`.
+    pub(crate) async fn retrying<T, F: Future<Output = Result<T, Fault>>>(
+        &self,
+        work: &Work,
+        mut operation: impl FnMut() -> F,
+    ) -> Option<T> {
+        let host = &self.node.host;
+        let mut has_failed = false;
+        loop {
+            let error = match CatchPanic::new(operation()).await {
+                Ok(Ok(output)) => {
+                    if has_failed {
+                        work.recovered();
+                    }
+                    return Some(output);
+                }
+                Ok(Err(fault)) => fault.to_string(),
+                Err(panic) => format!("panicked: {panic}"),
+            };
+
+            // A single failure is no outage, since each change of the leader fails all effects that are in flight.
+            let wait =
+                if has_failed { work.failed(&error) } else { BACKOFF.delay(0, host.random()) };
+            has_failed = true;
+            unless(self.draining(), host.sleep(wait)).await?;
+        }
+    }
+
+    /// As [`retrying`](Self::retrying), for a task that may run for ever. The supervisor reports the task under `kind`
+    /// and `name`.
+    pub(crate) fn supervise<'a, F: Future<Output = Result<(), Fault>> + Send + 'a>(
+        &'a self,
+        kind: WorkKind,
+        name: &'a str,
+        task: impl Fn() -> F + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Option<()>> {
+        Box::pin(self.supervise_boxed(kind, name, Box::new(move || Box::pin(task()))))
+    }
+
+    /// The body of [`supervise`](Self::supervise). It is not generic, so that it is compiled only once.
+    async fn supervise_boxed(&self, kind: WorkKind, name: &str, task: Task<'_>) -> Option<()> {
+        let work = &self.node.supervisor.work(kind, name);
+        let run_once = || {
+            // An outage normally ends when the operation returns `Ok`, but this task may never return. So a timer
+            // beside it ends the outage once the task has run for `RECOVERY_TIME`.
+            let recovery = async move {
+                if work.outage().is_some() {
+                    self.node.host.sleep(RECOVERY_TIME).await;
+                    work.recovered();
+                }
+                pending::<()>().await;
+            };
+            let task = unless(recovery, task());
+            async move { task.await.expect("the recovery never ends") }
+        };
+        self.retrying(work, run_once).await
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! [`Link::call`] waits for a permit to send, repeats the request until it is answered or times out, and then works out
 //! whether a failed command may have run. [`attempts`] has the retry loop, and [`pace`] decides when each attempt
-//! begins. [`first_copy`] has the checks that are needed before the callee's events are first copied into this journal.
-//! [`builtin_queries`] sends the queries of Catga itself.
+//! begins.
 //!
 //! | state | becomes | when |
 //! |---|---|---|
@@ -14,11 +13,15 @@
 //! such as those of an item with its own `Retry`, time out early. Once it has been down for [`RESTART_TIME`], direct
 //! calls fail early too.
 //!
-//! A *direct* call is no item: it is a command or a query whose answer the calling code awaits.
+//! A *direct* call is no work item: it is a command or a query whose answer the calling code awaits.
+//!
+//! # The first copy of events
+//!
+//! Copying must not duplicate events that this journal recorded itself before it had the import. And if the import
+//! copies events `.from_now()`, no work item may be sent before the starting point is recorded, or the events that the
+//! item causes would be missed.
 
 mod attempts;
-mod builtin_queries;
-mod first_copy;
 mod pace;
 
 use std::sync::Arc;
@@ -27,19 +30,24 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::{CallRequest, CallTransport, header};
+use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
-use catga_vocabulary::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
+use catga_journal::{Filter, Journal};
+use catga_vocabulary::{
+    CallSite, Fault, FaultCode, NO_CONTEXT, Offset, Outcome, Position, StreamName,
+};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use self::attempts::Attempts;
 use super::answer::{CallAnswer, Said};
-use super::description;
+use super::description::{self, Description};
 use super::hedging::Hedging;
 use super::permits::{CallKind, OPEN_MAX, Permits};
 use super::seen_position::SeenPosition;
 use super::{CallCounts, CallSpan, Calls, ShardLink, check_resumed, request};
-use crate::base::context::NodeContext;
+use crate::base::context::{NodeContext, last_event};
+use crate::base::race::yield_now;
 use crate::scheduler::gate::Gate;
 
 /// The time allowed for a restart of the callee. If it is down for longer, new direct calls stop waiting for it.
@@ -366,6 +374,127 @@ impl Link {
         match last_error.and_then(|error| error.reason()) {
             Some(reason) => fault.with_reason(reason),
             None => fault,
+        }
+    }
+
+    /// Asks what the callee exports.
+    pub(crate) fn describe<'a>(
+        &'a self,
+        calls: &'a Calls,
+    ) -> BoxFuture<'a, Result<Description, Fault>> {
+        Box::pin(async move {
+            let request = request::new(description::NAME, 1, Bytes::new(), &NO_CONTEXT);
+            let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
+            let body = self.reply(calls, request, repeat, PATIENCE * 2).await?;
+            let described: Description =
+                serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
+            self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
+            Ok(described)
+        })
+    }
+
+    /// Sends one of Catga's built-in queries, and returns the body of the reply.
+    pub(crate) fn reply<'a>(
+        &'a self,
+        calls: &'a Calls,
+        request: CallRequest,
+        repeat: Repeat,
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Bytes, Fault>> {
+        Box::pin(async move { self.body_of(self.call(calls, request, repeat, within).await) })
+    }
+
+    /// As [`reply`](Self::reply), for a node that is still starting. The caller must ensure that the journal is not a
+    /// restored one that awaits `resume`.
+    pub(crate) fn reply_at_start<'a>(
+        &'a self,
+        node: &'a NodeContext,
+        mut request: CallRequest,
+        repeat: Repeat,
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Bytes, Fault>> {
+        Box::pin(async move {
+            self.name_shard(&mut request);
+            let plan = CallPlan { kind: CallKind::of(&request), repeat, within };
+            let mut attempts = Attempts::default();
+            let answer = attempts.make(self, node, request, plan).await;
+            self.body_of(self.conclude(answer, attempts, repeat, node))
+        })
+    }
+
+    fn body_of(&self, answer: CallAnswer) -> Result<Bytes, Fault> {
+        match answer.said {
+            Said::Reply(body) => Ok(body),
+            Said::Fault(fault) => Err(fault),
+            other => Err(self.unreadable(&format_args!("it is {other:?}"))),
+        }
+    }
+
+    /// Fails if copying the callee's events from the beginning would duplicate events of this journal. That happens if
+    /// a module has moved to the callee without `imports hand-over`.
+    pub(crate) async fn check_first_copy(&self, journal: &dyn Journal) -> Result<(), Fault> {
+        let Some(name) = self.first_own_event(journal).await? else { return Ok(()) };
+        let message = format!(
+            "this journal has events `{name}` from before the import, which the copy may repeat; move the module with \
+             `imports hand-over`; only if its data and jobs are to stay here, import them `.from_now()`"
+        );
+        Err(Fault::new(FaultCode::DependencyUnavailable, message))
+    }
+
+    /// The name of an event in this journal that would be duplicated by copying the callee's events from the beginning.
+    pub(crate) async fn first_own_event(
+        &self,
+        journal: &dyn Journal,
+    ) -> Result<Option<Arc<str>>, Fault> {
+        // Skip the check once any shard has answered: this journal's events of these types may be copies from that
+        // shard.
+        if let Some(shard) = &self.shard
+            && shard.has_any_answered(journal).await?
+        {
+            return Ok(None);
+        }
+        // An import `.from_now()` copies no past events, so it duplicates nothing.
+        if self.first_read.is_some() {
+            return Ok(None);
+        }
+
+        for names in &self.copied {
+            let mut after = Offset::ZERO;
+            let end = journal.applied().get();
+            while after < end {
+                let page = journal.page(after, &Filter::Names(names), 1).await?;
+                if let Some(event) = page.events.first() {
+                    return Ok(Some(event.name.clone()));
+                }
+                after = page.upto;
+                yield_now().await;
+            }
+        }
+        Ok(None)
+    }
+
+    /// If the import copies events `.from_now()`, waits until its starting point is recorded. Otherwise a saga could
+    /// miss the event that its own step causes at the callee.
+    pub(crate) async fn wait_for_first_read(
+        &self,
+        node: &NodeContext,
+        within: Duration,
+    ) -> Result<(), Fault> {
+        let Some(cursor) = &self.first_read else { return Ok(()) };
+        let until = node.host.now() + within;
+        loop {
+            let applied = node.journal.applied().get();
+            if last_event(&*node.journal, cursor).await?.is_some() {
+                return Ok(());
+            }
+            node.journal.note_reader();
+            if node.deadlines.by(until, node.journal.applied().reach(applied.next())).await
+                != Ok(true)
+            {
+                let message =
+                    format!("the copy of the events of `{}` has not begun", self.application);
+                return Err(Fault::new(FaultCode::DependencyUnavailable, message));
+            }
         }
     }
 }

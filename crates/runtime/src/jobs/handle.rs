@@ -1,35 +1,50 @@
 //! The public API with which a program or an operator looks at jobs and changes them, as `sends list` and
 //! `sends retry` do.
 //!
-//! This file has the public methods and the reads.
+//! [`by_time`] lists jobs in the order in which they are due, and [`filter`] selects them.
 //!
-//! - [`by_time`] lists jobs in the order in which they are due.
-//! - [`changes`] retries, runs and discards a job.
-//! - [`filter`] selects jobs.
-//! - [`running`] decides whether an attempt at a job may be running.
+//! # Retrying, running and discarding
+//!
+//! Each request reads the job, checks it, and writes on condition that its record is unchanged. A worker may record a
+//! failed attempt in between. The request then begins again with the read.
+//!
+//! # Running attempts
+//!
+//! The journal does not record that an attempt has begun. So a job counts as running whenever it is due, unless it is
+//! newer than its pause, has long been paused, or is *held*.
+//!
+//! A held job does not run until an operator allows it, as after a restore or a start with `CATGA_HOLD_JOBS`.
+//! The node that runs a job also knows whether it is parked.
 
 mod by_time;
-mod changes;
 mod filter;
-mod running;
+
+use std::time::Duration;
 
 use catga_host::BoxFuture;
-use catga_vocabulary::{Context, Fault, FaultCode, Timestamp, owned_name};
+use catga_vocabulary::{Context, Fault, FaultCode, Offset, StreamName, Timestamp, owned_name};
 use serde::Serialize;
 
-use self::changes::Change;
 pub use self::filter::SendFilter;
-use self::running::RUNNING_MARGIN;
 use super::progress::{self, Progress};
+use super::schedules::Occurrence;
 use super::stored::StoredJob;
-use super::{JobRuntime, PREFIX, SendSchedule};
-use crate::Listing;
+use super::{JobRecord, JobRuntime, PREFIX, SendSchedule};
 use crate::base::error_pattern::pattern;
+use crate::base::supervisor::WorkKind;
 use crate::base::unknown_name::check_known;
+use crate::command::balance::Workload;
 use crate::sagas::{SagaName, saga_named};
+use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::listing::{ITEMS_MAX, RecordScan, ScannedRecord};
+use crate::scheduler::time::{Clock, Now, Time};
+use crate::{Listing, Pausable};
+
+/// A job already counts as running this long before it is due. An operator's change takes time to commit, and the job
+/// could start meanwhile.
+const RUNNING_MARGIN: Duration = Duration::from_secs(1);
 
 /// Lists and changes the jobs that have not run. Get it from [`Node::sends`](crate::Node::sends).
 ///
@@ -86,6 +101,19 @@ pub struct SendStatus {
     /// again a day later, in case the step has taken effect late.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensated_saga: Option<SagaName>,
+}
+
+/// What an operator does to a job.
+enum Change {
+    /// Makes the job due now, and forgets its failures. It is refused unless an attempt has failed. A parked job keeps
+    /// its failures, and only becomes the next to try.
+    Retry,
+    /// As `Retry`, but also for a job that has not failed. It is refused if the jobs of the command are paused.
+    Run,
+    /// Removes the job, even if an attempt may be running.
+    Discard,
+    /// Removes the job only if no attempt can be running.
+    DiscardIdle,
 }
 
 impl SendStatus {
@@ -299,4 +327,178 @@ impl<'a> Sends<'a> {
             compensated_saga: record.compensated_saga.as_deref().map(saga_named),
         })
     }
+
+    /// Applies `change` to the job `name`, which must have `version` if one is given.
+    ///
+    /// The read and the change are repeated after a conflict, unless another job has taken the name meanwhile.
+    fn change(
+        self,
+        name: &'a str,
+        version: Option<u64>,
+        change: Change,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move {
+            let name = &*self.stored_name(name).await?;
+            // The operator means the job that the first read finds. Remember the offset at which it was created, and
+            // fail if a later read finds another job under the same name.
+            let mut first_sent_at = None;
+            let mut conflicts = Conflicts::default();
+            loop {
+                let job = self.read(name).await?;
+                if let Some(version) = version
+                    && version != job.record.version(job.offset)
+                {
+                    let message = format!(
+                        "send {name} does not have version {version}: it was replaced or retried, or has become a dead letter"
+                    );
+                    return Err(Fault::new(FaultCode::WrongState, message).of_call());
+                }
+                let sent_at = job.record.sent_at.unwrap_or(job.offset.0);
+                if *first_sent_at.get_or_insert(sent_at) != sent_at {
+                    let message = format!("send {name} has just been replaced; look at it again");
+                    return Err(Fault::new(FaultCode::WrongState, message).of_call());
+                }
+
+                let changed = match change {
+                    Change::Retry | Change::Run => self.make_due(name, job, &change).await,
+                    Change::Discard => self.discard_stored(name, job).await,
+                    Change::DiscardIdle => self.discard_if_idle(name, job).await,
+                };
+                if !conflicts.must_repeat(changed)? {
+                    return Ok(());
+                }
+            }
+        })
+    }
+
+    /// Makes `job` due now and forgets its failures, for [`Change::Retry`] and [`Change::Run`].
+    async fn make_due(self, name: &str, mut job: StoredJob, change: &Change) -> Result<(), Fault> {
+        let commands = &self.0.scheduler.commands;
+        if let Change::Run = change {
+            commands.pauses.check_unpaused(Pausable::Sends, &job.record.command.name)?;
+        } else if job.record.failures.attempts == 0 {
+            let message = format!("cannot retry send {name}: no attempt has failed");
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
+
+        // A parked job is due already. It cannot pass its breaker or limit, but it can be the next to try.
+        if let Some(pointer) = job.next_pointer()
+            && self.parked_place(Some(&pointer)).is_some()
+        {
+            self.0.scheduler.move_to_front(WorkKind::Send, &pointer);
+            return Ok(());
+        }
+
+        // Refuse if an attempt may be running. Rewriting the record would make that attempt's commit fail with a
+        // conflict, and the job would run a second time.
+        let now = Box::pin(Now::at_least_the_leaders(commands)).await?;
+        if self.may_run(&job, now, Duration::ZERO).await? {
+            let message =
+                format!("cannot run send {name} again: it is due, so an attempt may be running");
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
+
+        // An operator who retries a dead letter wants it to run, even after the time at which it would have expired.
+        if job.record.is_dead_letter()
+            && let Some(policy) = &mut job.record.policy
+        {
+            policy.remove_expiry();
+        }
+        job.record.failures = Failures::default();
+        let writes = job.rewrite(commands, Some(Now::of(commands).ready()));
+        commands.request_side_effect(writes).await
+    }
+
+    /// Removes `job` unless an attempt may be running. A success means that no attempt began during the removal.
+    async fn discard_if_idle(self, name: &str, job: StoredJob) -> Result<(), Fault> {
+        let scheduler = &self.0.scheduler;
+        let host = &scheduler.node.host;
+        let began = host.now();
+        // Do not trust a pause that has just ended.
+        scheduler.commands.pauses.refresh(&scheduler.node).await?;
+        let now = Box::pin(Now::at_least_the_leaders(&scheduler.commands)).await?;
+        let pointer = job.next_pointer();
+        let place = self.parked_place(pointer.as_ref());
+        if self.may_run(&job, now, RUNNING_MARGIN).await? {
+            let message = format!(
+                "cannot discard send {name}: it is due, so an attempt may be running. Wait until that has ended, or \
+                 use `sends discard --force`, after which the attempt may still complete"
+            );
+            return Err(Fault::new(FaultCode::WrongState, message).of_call());
+        }
+
+        let downtimes = Downtimes::read(scheduler.journal()).await?;
+        let due = job.due();
+        let is_held = self.is_held(&job.record, job.offset).await?;
+        self.discard_stored(name, job).await?;
+
+        // The removal may have taken longer than `RUNNING_MARGIN`, so that the job became due before it was gone.
+        let has_stayed_parked = place.is_some() && place == self.parked_place(pointer.as_ref());
+        let was_idle = is_held || has_stayed_parked;
+        if !was_idle && is_due_within(due, now, host.now().saturating_sub(began), &downtimes) {
+            let message = format!(
+                "send {name} is removed, but that took until it was due, so one attempt may have run"
+            );
+            return Err(Fault::new(FaultCode::DeadlineInDoubt, message).of_call());
+        }
+        Ok(())
+    }
+
+    /// Removes `job`, on condition that its record is unchanged since it was read.
+    async fn discard_stored(self, name: &str, mut job: StoredJob) -> Result<(), Fault> {
+        let scheduler = &self.0.scheduler;
+        let writes = job.discarding(&scheduler.node);
+        scheduler.commands.request_side_effect(writes).await?;
+        tracing::info!(job = name, command = job.record.command.name, "discarded a send");
+        Ok(())
+    }
+
+    /// True if an attempt may be running, or may begin `within` this time after `now`.
+    async fn may_run(self, job: &StoredJob, now: Now, within: Duration) -> Result<bool, Fault> {
+        let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
+        Ok(is_due_within(job.due(), now, within, &downtimes)
+            && self.parked_place(job.next_pointer().as_ref()).is_none()
+            && !self.is_held(&job.record, job.offset).await?)
+    }
+
+    /// The place of `pointer` in the [waiting room](crate::scheduler::waiting_room), if this node has parked it.
+    fn parked_place(self, pointer: Option<&StreamName>) -> Option<u64> {
+        self.0.scheduler.parked_place(WorkKind::Send, pointer?)
+    }
+
+    /// True if no node attempts the job even when it is due, because it is held or paused. Its `record` was written at
+    /// `offset`.
+    pub(crate) async fn is_held(self, record: &JobRecord, offset: Offset) -> Result<bool, Fault> {
+        let scheduler = &self.0.scheduler;
+        let commands = &scheduler.commands;
+        let limits = &scheduler.node.limits;
+        let command = record.command.name.as_str();
+
+        // Count a pause only once it is `settle_time` old. Its recorded time is from before its commit, and the node
+        // that runs the job can begin an attempt until it has read the pause. So allow one deadline for the commit,
+        // one for that read, and the time of a whole attempt.
+        let settle_time = limits.attempt_timeout.saturating_add(limits.deadline.saturating_mul(2));
+        let paused_since_ms = Occurrence::paused_since_ms(self.0, command, &record.id).await?;
+        let is_long_paused = paused_since_ms
+            .is_some_and(|ms| scheduler.now().since(Time::new(Clock::Wall, ms)) >= settle_time);
+        // A job that is newer than its pause has never begun: a worker first reads the pauses up to its job.
+        let sent_at = record.sent_at.map_or(offset, Offset);
+        let is_paused_from_start =
+            paused_since_ms.is_some() && commands.pauses.are_older_than(sent_at);
+
+        // `CATGA_HOLD_JOBS` counts only if this node is the one that runs the job. A node cannot know whether another
+        // node was started with that setting, and must assume that it was not.
+        let is_held_here = commands.node.supervisor.is_in_safe_mode()
+            && commands.balancer.owns(Workload::Sends(command));
+        Ok(is_long_paused
+            || is_paused_from_start
+            || is_held_here
+            || scheduler.holds(record.incarnation).await?)
+    }
+}
+
+/// True if `due` is at most `within` after `now`. A timer is first brought forward by the `downtimes`, the periods in
+/// which no node ran. `due` is `None` for a dead letter, which is never due.
+fn is_due_within(due: Option<Time>, now: Now, within: Duration, downtimes: &Downtimes) -> bool {
+    due.is_some_and(|due| now.sleep_before(downtimes.apply(due)) <= within)
 }

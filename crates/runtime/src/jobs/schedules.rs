@@ -8,13 +8,12 @@
 //!
 //! - [`record`] has the record of a schedule.
 //! - [`firing`] has the task that waits for each occurrence and sends it. Its header lists a schedule's states.
-//! - [`catch_up`] decides which occurrence is next after an edit, a pause or an outage, by the rules in [`missed`].
+//! - [`missed`] has the rules for which occurrence is next after an edit, a pause or an outage.
 //! - [`occurrence`] finds the schedule that has made a job or a saga, and reports an occurrence that fails.
 //! - [`status`] has the requests of operators.
 //! - [`cron`] computes the times of an expression, and [`dialect`] translates the cron syntax of other schedulers, such
 //!   as Quartz.
 
-mod catch_up;
 pub(super) mod cron;
 mod dialect;
 mod firing;

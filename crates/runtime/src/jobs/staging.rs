@@ -36,7 +36,7 @@ pub(crate) fn stage(
     check_room(commands, jobs, sender)?;
     let now = Now::of(commands);
     let mut context = StoredContext::new(sender.context, sender.id);
-    // What an occurrence jobs is no occurrence.
+    // What an occurrence sends is no occurrence.
     context.occurrence_ms = 0;
     if jobs.len() > 1 {
         check_commands(jobs)?;

@@ -4,18 +4,16 @@
 //! The worker reads the job, and makes one attempt if the pointer still belongs to that job. If the job was replaced
 //! or removed, the pointer is *stale*, and the worker only deletes it.
 //!
-//! - [`due_job`] makes the attempt, and records its success.
-//! - [`failure`] records a failure: the job is retried, or given up.
-//! - [`giving_up`] ends a job after its last failure, and drops an expired job.
-//! - [`ending`] decides what remains after each end: nothing, a follow-up or a dead letter.
-//! - [`handler`] calls the command's handler, whichever kind it is.
-//! - [`report`] passes the result to the log, the metrics and the supervisor.
+//! In the order in which a failed job passes them:
+//!
+//! 1. [`due_job`] makes the attempt, and records its success.
+//! 2. [`failure`] records a failure: the job is retried, or given up. It also drops an expired job.
+//! 3. [`ending`] decides what remains after each end: nothing, a follow-up or a dead letter.
+//! 4. [`report`] passes the result to the log, the metrics and the supervisor.
 
 mod due_job;
 mod ending;
 mod failure;
-mod giving_up;
-mod handler;
 mod report;
 
 use catga_vocabulary::{Fault, StreamName};

@@ -8,13 +8,13 @@
 //!
 //! | from | when | to | in |
 //! |---|---|---|---|
-//! | running | no attempt is running or due | waiting | [`alarms`] |
-//! | waiting | a timer, an event, a child or a retry makes an attempt due | running | [`alarms`] |
-//! | running, waiting | a rule is broken, a step keeps failing, or an event is in doubt | paused | [`blocking`] |
+//! | running | no attempt is running or due | waiting | [`advancing`] |
+//! | waiting | a timer, an event, a child or a retry makes an attempt due | running | [`advancing`] |
+//! | running, waiting | a rule is broken, a step keeps failing, or an event is in doubt | paused | [`advancing`] |
 //! | paused | an operator repairs the saga, or a new owner retries it | running | [`repair`] |
 //! | running, waiting | the function answers, or calls `again` | compensating | [`ending`] |
 //! | running, waiting, paused | the saga is cancelled, or its deadline passes | compensating | [`advancing`] |
-//! | compensating | a compensation is rejected, or keeps failing | stuck | [`blocking`] |
+//! | compensating | a compensation is rejected, or keeps failing | stuck | [`advancing`] |
 //! | stuck | an operator repairs the saga, or a new owner retries it | compensating | [`repair`] |
 //! | compensating | nothing is left to wait for, and the function has called `again` | running | [`ending`] |
 //! | compensating | nothing is left to wait for, and the saga has answered | ended | [`ending`] |
@@ -44,7 +44,7 @@
 //!
 //! - **A failed step** is retried in [`retries`]. `Machine::schedule_retry` records the time of the next attempt, and
 //!   [`Attempts::runnable`] returns the step again at that time.
-//! - **A failed compensation** is retried by the same two functions. [`compensation`] says what differs. It also
+//! - **A failed compensation** is retried by the same two functions. [`ending`] says what differs. It also
 //!   explains why the compensation of an external step (one that acts outside of the journal) may be sent again a day
 //!   later.
 //! - If another application runs the step or the compensation, the two functions are `Machine::schedule_remote_retry`
@@ -71,7 +71,7 @@
 //!   |                            |                                 |
 //!   |-- try_joined ------------->| runs the handler                |
 //!   |                            | enters `propose`                |
-//!   |                            |-- JoinedWork::writes(answer) --->| record_result: adds `Completed`
+//!   |                            |-- JoinedWork::writes(answer) -->| record_result: adds `Completed`
 //!   |                            |                                 | advance: adds the next `Planned`
 //!   |                            |<-- the saga's pending writes ---|
 //!   |                            | commits both as one effect      |
@@ -84,35 +84,28 @@
 //!
 //! # Modules, in reading order
 //!
-//! - [`run`] has the recorded state, [`open_steps`] indexes the open steps, and [`timers`] finds the expired timers.
-//! - [`advancing`] is the main loop. [`alarms`] sets the times at which the saga needs a worker again.
-//! - [`planning`] records the steps that the function asks for, and [`new_plan`] builds and checks each plan.
+//! - [`run`] has the recorded state, with its results and timers. [`open_steps`] indexes the open steps.
+//! - [`advancing`] is the main loop. It also sets the times at which the saga needs a worker again, or blocks the saga.
+//! - [`planning`] checks and records the steps that the function asks for.
 //! - [`attempts`] runs steps on this node, each as a [`step_attempt`]. In a test, [`injection`] replaces attempts.
-//! - [`finishing`] handles the end of an attempt, and [`results`] records its result.
+//! - [`remote_calls`] runs steps in other applications.
+//! - [`finishing`] handles the end of an attempt, here or in another application.
 //! - [`retries`] schedules the next attempt, [`retry_policy`] finds a `.retry(…)`, and [`streaks`] reports failures.
-//! - [`remote_calls`] runs steps in other applications, and [`remote_answers`] records their answers.
 //! - [`signals`] reads awaited events and children, [`event_wait`] searches one stream, and [`rounds`] decides which
-//!   saga gets an event. [`missed_events`] pauses a saga that may miss one.
-//! - [`blocking`] pauses a saga, [`ending`] ends a run, and [`compensation`] records what a compensation has done.
+//!   saga gets an event.
+//! - [`ending`] ends a run, and records what its compensations have done.
 //!
 //! [`repair`]: super::operators::repair
 
 mod advancing;
-mod alarms;
 mod attempts;
-mod blocking;
-mod compensation;
 mod ending;
 mod event_wait;
 mod finishing;
 mod injection;
-mod missed_events;
-mod new_plan;
 mod open_steps;
 mod planning;
-mod remote_answers;
 mod remote_calls;
-mod results;
 mod retries;
 mod retry_policy;
 pub(crate) mod rounds;
@@ -120,7 +113,6 @@ mod run;
 mod signals;
 mod step_attempt;
 mod streaks;
-mod timers;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -128,13 +120,15 @@ use std::task::{Context, Poll};
 use catga_vocabulary::{Fault, StreamName};
 
 use self::attempts::Attempts;
-use self::open_steps::OpenSteps;
+use self::open_steps::{OpenSteps, awaited_in};
 pub(super) use self::remote_calls::AwaitedCallees;
 use self::remote_calls::{RemoteCalls, add_once};
 use self::run::Run;
 use self::signals::Signals;
 use super::records::instance::Instance;
+use super::records::record::Blocker;
 use super::replay::function::Function;
+use super::waits::dropped_children::answer_holds_event;
 use super::{EventWaits, SagaRuntime, step_slots};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Work;
@@ -369,5 +363,54 @@ impl Machine {
             && !self.run.saga.record.is_running()
             && self.is_idle()
             && !self.run.saga.has_changes()
+    }
+
+    /// Checks the children that the function wants to begin again, although it may have dropped their first reply.
+    /// Pauses the saga if such a child had received an event, and used it only for that reply.
+    async fn check_doubted_children(&mut self) -> Result<(), Fault> {
+        for step in std::mem::take(&mut self.run.signals.doubted_children) {
+            let history = &self.run.saga.history;
+            let child = &history.step(step).plan.target;
+            let holds_event = answer_holds_event(&self.run.scheduler, child).await?;
+            if let Some(function) = &mut self.function
+                && let Err(blocker) = function.check_dropped_child(step, holds_event, history)
+            {
+                self.block(blocker);
+            }
+        }
+        Ok(())
+    }
+
+    /// True if the saga has children, and a timer is due.
+    fn may_time_out_child(&self) -> bool {
+        if self.run.saga.history.children.is_empty() {
+            return false;
+        }
+        let now = self.run.scheduler.now();
+        self.run.timers(self.function.as_deref()).any(|timer| now.has_reached(timer.due))
+    }
+
+    /// Pauses the saga if an awaited child, or a descendant of one, is paused for an event. A timer may end that child,
+    /// and the saga would go on as if the event had never come.
+    async fn pause_with_child(&mut self) -> Result<(), Fault> {
+        let paused = self.run.saga.paused_children(&*self.run.scheduler.node.journal).await?;
+        if paused.is_empty() {
+            return Ok(());
+        }
+
+        let children = &self.run.saga.history.children;
+        let reason = awaited_in(children, self.function.as_deref()).find_map(|step| {
+            let plan = &self.run.step(step).plan;
+            let paused_saga = paused.get(&plan.target)?;
+            Some(format!(
+                "step `{}` is a child that is paused since it may miss an event, or has such a descendant, and a \
+                 timer is due; repair that saga, and then run `sagas retry`: {paused_saga}",
+                plan.label()
+            ))
+        });
+        if let Some(reason) = reason {
+            self.block(Blocker::by_event(reason).until_repaired());
+        }
+        Ok(())
     }
 }

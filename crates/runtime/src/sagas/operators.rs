@@ -14,16 +14,13 @@
 //!
 //! Changing one saga:
 //!
-//! - [`repair`] lets a paused or stuck saga go on.
-//! - [`settling`] lets an operator answer a step when the other application that runs it does not.
+//! - [`repair`] lets a paused or stuck saga go on, and answers a step in place of the application that runs it.
 //!
 //! Finding sagas:
 //!
-//! - [`filter`] says which sagas are wanted, and [`search`] returns pages of them.
-//! - [`record_scan`] finds open sagas by their records, and [`history_scan`] also ended ones, by their events.
-//! - [`key_lookup`] finds sagas by their keys, and [`words`] lets the journal skip sagas that lack a text.
+//! - [`filter`] says which sagas are wanted. [`search`] returns pages of them, and groups them by their error.
+//! - [`words`] lets the journal skip sagas that lack a text.
 //! - [`awaited`] says what a listed saga waits for.
-//! - [`groups`] groups sagas by their error, if they are blocked (paused or stuck) or keep failing at a step.
 //! - [`seen`] limits the repair of a group to the sagas that were in it when the operator looked.
 //!
 //! For other tools:
@@ -36,18 +33,13 @@ mod awaited;
 pub(crate) mod causation;
 pub(crate) mod decoding;
 pub(crate) mod filter;
-pub(crate) mod groups;
 pub(crate) mod handle;
-mod history_scan;
 pub(crate) mod incident;
-mod key_lookup;
 pub(crate) mod outlines;
-mod record_scan;
 pub(crate) mod repair;
 pub(crate) mod run_export;
 pub(crate) mod search;
 pub(crate) mod seen;
-mod settling;
 pub(crate) mod status;
 pub(crate) mod step_status;
 pub(crate) mod summary;

@@ -1,4 +1,4 @@
-//! Makes sagas a kind of [`Job`] for the scheduler.
+//! Makes sagas a kind of [`ScheduledWork`] for the scheduler.
 //!
 //! When a saga is due, the scheduler calls [`Job::run`], which starts a [`worker`]. This file also lists the background
 //! tasks that wake sagas, and counts the open sagas for metrics and health findings.

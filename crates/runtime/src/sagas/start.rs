@@ -2,7 +2,7 @@
 //!
 //! For example, a client sends `PlaceOrder` with the key `o-17`. The called node commits the effect that begins the
 //! saga, and waits until a worker, on any node, has recorded the answer. A retry with the same key joins that saga.
-//! Jobs begin their sagas in `sends/saga_start.rs`, and parents begin their children in the
+//! Jobs begin their sagas in `jobs/saga_start.rs`, and parents begin their children in the
 //! [`machine`](super::machine).
 //!
 //! - [`dispatch`] handles the call of a command whose handler is a saga.

@@ -28,9 +28,9 @@ use catga_host::BoxFuture;
 use catga_vocabulary::Fault;
 use futures_util::future::Either;
 
+use super::Task;
 use super::limiter::Limiter;
 use super::runner::Runner;
-use super::supervision::Task;
 use super::work_counts::WorkCounts;
 use super::workers::Mailbox;
 use crate::base::supervisor::WorkKind;

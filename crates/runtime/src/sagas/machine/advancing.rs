@@ -3,17 +3,39 @@
 //!
 //! Results are recorded one at a time, and the function runs after each. A replay delivers them in the same order, so
 //! that a `select` has the same winner again. "Recorded" here means added to the pending writes of the next effect.
+//!
+//! # Alarms
+//!
+//! The *alarms* of a saga are the times at which the scheduler must give it a worker. For each alarm, the next effect
+//! writes a *pointer*: a record that tells the scheduler when the saga is due.
+//!
+//! A saga with work to do has one `ready` alarm, which is due at once, so that another node continues the saga after a
+//! crash. A waiting saga has at most one alarm on each clock (journal time and wall time), for its next timer, deadline
+//! or retry.
+//!
+//! # Blocking
+//!
+//! A saga that cannot go on is *blocked*. It is *paused* if its function has not ended yet, and *stuck* if it was
+//! compensating.
+//!
+//! The saga's record then has a [`Blocker`] with the reason, and the saga runs nothing until an operator repairs it. If
+//! another release might get further, the blocker is marked `is_by_code`, and the saga is also retried whenever a node
+//! takes over the sagas, for example after a deployment.
 
 use catga_vocabulary::saga::StepResult;
 
 use super::Machine;
 use super::attempts::UnrecordedResult;
 use super::open_steps::awaited_in;
+use super::remote_calls::RemoteCalls;
 use crate::base::stored_texts::cancel_reason::BY_DEADLINE;
+use crate::base::stored_texts::{QUOTE, split_quote};
+use crate::base::supervisor::Interrupted;
 use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::upcast::check_commands;
 use crate::sagas::replay::function::Function;
+use crate::scheduler::time::{Clock, Time};
 
 /// Once the pending events exceed this size, the worker commits them before the saga continues.
 const BATCH_BYTES: usize = 1 << 20;
@@ -211,5 +233,112 @@ impl Machine {
     fn close(&mut self, outcome: SagaChange) {
         self.function = None;
         self.run.close(outcome, &mut self.attempts);
+    }
+
+    /// Updates the alarms in the saga's record. They decide whether the saga counts as running or as waiting.
+    fn set_alarms(&mut self) {
+        if self.run.saga.has_ended() {
+            self.run.saga.record.alarms.clear();
+        } else if !self.has_work() {
+            // The saga waits, so forget when it was last blocked (paused or stuck). A later block counts as a new one.
+            self.run.saga.record.retried_block_ms = 0;
+            self.run.saga.record.alarms = self.next_due_times();
+        } else if !self.run.saga.record.is_running() {
+            // The saga starts running. One that runs already keeps its `ready` alarm, so that its pointer is not
+            // rewritten by each effect.
+            self.run.saga.record.alarms = vec![self.run.now.ready()];
+        }
+    }
+
+    /// True if the saga can go on without a wake-up or an alarm.
+    fn has_work(&self) -> bool {
+        let run = &self.run;
+        let function = self.function.as_deref();
+        run.must_advance_again
+            || run.signals.is_unread
+            || self.awaits_attempts()
+            || self.has_local_attempt_due()
+            || self.attempts.awaited_refused(run, function).next().is_some()
+            || (run.saga.history.has_remote_steps
+                && self.remote_calls.due(run, function).next().is_some())
+    }
+
+    /// For each clock, the next future time at which a timer, the deadline, a retry or the timeout of an attempt is
+    /// due.
+    pub(crate) fn next_due_times(&self) -> Vec<Time> {
+        let run = &self.run;
+        let function = self.function.as_deref();
+        let is_blocked = run.saga.record.block.is_some();
+        let next_retry = if is_blocked { None } else { run.saga.failures.next_retry(run.now) };
+
+        let future_times: Vec<_> = run
+            .timers(function)
+            .map(|timer| timer.due)
+            .chain(run.deadline())
+            .chain(next_retry)
+            .chain(self.attempts.timeouts(function))
+            .filter(|time| !run.now.has_reached(*time))
+            .collect();
+
+        let earliest_on = |clock| {
+            let on_clock = future_times.iter().copied().filter(|time| time.clock() == clock);
+            on_clock.min_by_key(|time| time.ms)
+        };
+        [Clock::Journal, Clock::Wall].into_iter().filter_map(earliest_on).collect()
+    }
+
+    /// Records `blocker`, and drops the function and all running attempts.
+    pub(super) fn block(&mut self, mut blocker: Blocker) {
+        // A reason may end by quoting an error of the program. Clean that quote, since it may contain personal data.
+        if let Some((explanation, quote)) = split_quote(&blocker.reason) {
+            let quote = self.run.scheduler.node.error_texts.clean(self.error_watch, quote);
+            blocker.reason = format!("{explanation}{QUOTE}{quote}");
+        }
+
+        // If the saga was retried after a takeover and is blocked again, keep the time of the original block.
+        let blocked_at_ms = match self.run.saga.record.retried_block_ms {
+            0 => self.run.now.wall.as_millis(),
+            original_ms => original_ms,
+        };
+        blocker.origin.get_or_insert_default().at_ms = blocked_at_ms;
+
+        if blocker.is_by_event {
+            self.run.saga.note_pause();
+        }
+        self.function = None;
+        self.run.saga.record.block = Some(blocker);
+        self.attempts.clear();
+        self.remote_calls = RemoteCalls::default();
+        self.run.signals.times.clear();
+    }
+
+    /// Blocks a saga whose previous worker has panicked or has ended the process.
+    pub(crate) fn block_after(&mut self, why: &Interrupted) {
+        if self.run.saga.has_ended() {
+            return;
+        }
+
+        // Move all steps that wait for a retry back among the due ones, so that `suspected_step` considers them too.
+        self.run.open.resume_retries(u64::MAX, &self.run.saga.history);
+        let step = self.suspected_step();
+
+        // After a panic, the next node to take over the sagas retries this one, since its release may have a fix. After
+        // a crash it does not, since the saga might crash that node too.
+        let is_by_crash = matches!(why, Interrupted::Crashed(_));
+        let is_by_code = !is_by_crash;
+        self.block(Blocker { step, is_by_code, is_by_crash, ..Blocker::by_code(why.to_string()) });
+    }
+
+    /// The step that an operator may skip after a panic or a crash. `None` if several steps could be the cause.
+    fn suspected_step(&self) -> Option<u32> {
+        let history = &self.run.saga.history;
+        if history.outcome.is_some() {
+            return history.next_compensation().map(|(step, _)| step);
+        }
+
+        let attempted = self.run.open.commands.iter().chain(&self.run.open.external).copied();
+        let mut suspects = attempted.filter(|step| history.step(*step).is_open());
+        let first = suspects.next()?;
+        suspects.next().is_none().then_some(first)
     }
 }

@@ -6,8 +6,27 @@
 //! | [`Run::end_if_compensated`] | no child, remote step or compensation is left | `Ended`, or the next `Began` |
 //!
 //! Between the two, the saga waits for its children and for other applications, and runs its
-//! [compensations](super::compensation).
+//! compensations.
+//!
+//! # Compensations
+//!
+//! A *compensation* is the command that undoes a step. Compensations begin once the run has an outcome: its function
+//! has ended, or the saga was cancelled. They run one at a time, the last step first, and without the saga's function.
+//! An attempt at a compensation starts and ends like an attempt at a step, under the number of that step.
+//!
+//! | the attempt | then | in |
+//! |---|---|---|
+//! | replies | the step is compensated | [`Run::change_for_compensation`] |
+//! | fails, or times out | **it is retried like a step**, but without a retry policy | [`retries`](super::retries) |
+//! | has failed for `limits.retry_period` | the saga is stuck | [`retries`](super::retries) |
+//! | is rejected, or ends with a permanent fault | the saga is stuck | [`Run::change_for_compensation`] |
+//!
+//! A stuck saga goes on when an operator retries, skips or replaces the compensation. Independently of any retries, a
+//! successful compensation may be [sent once more](Run::repeat_compensation_later) a day later.
 
+use std::time::Duration;
+
+use catga_journal::failpoints::Failpoint;
 use catga_vocabulary::saga::StepResult;
 use catga_vocabulary::{Fault, FaultCode};
 
@@ -16,13 +35,17 @@ use super::open_steps::OpenSteps;
 use super::run::Run;
 use super::signals::Signals;
 use crate::base::error_texts::{ErrorWatch, shortened};
-use crate::base::stored_texts::cancel_reason;
+use crate::base::stored_texts::{QUOTE, cancel_reason};
+use crate::command::stored::StoredCommand;
 use crate::sagas::SagaId;
-use crate::sagas::records::event::{RunStart, SagaChange, StoredResult};
+use crate::sagas::records::event::{RunStart, SagaChange, StepKind, StoredResult};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunOutcome;
 use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
+
+/// How long to wait before a compensation is sent a second time; see [`Run::repeat_compensation_later`].
+const REPEAT_AFTER: Duration = Duration::from_hours(24);
 
 impl Run {
     /// The event that records the `answer` of the function. If the answer is too large, returns a `Blocker`: the reason
@@ -74,7 +97,7 @@ impl Run {
             }
         }
 
-        // If there are children, read their state now: a child that has already ended jobs no further wake-up.
+        // If there are children, read their state now: a child that has already ended sends no further wake-up.
         self.signals.is_unread = !self.saga.history.children.is_empty();
         self.push(0, outcome);
     }
@@ -136,5 +159,96 @@ impl Run {
         // Let the worker commit before the next run starts. Otherwise `advance` would loop forever for a function that
         // only calls `again`.
         self.must_advance_again = true;
+    }
+
+    /// The step whose compensation comes next. `None` if the saga is stuck, or if another application runs that
+    /// compensation.
+    pub(super) fn next_local_compensation(&self) -> Option<u32> {
+        let (step, _) = self.saga.history.next_compensation()?;
+        let is_stuck = self.saga.record.block.is_some();
+        if is_stuck || self.step(step).has_remote_compensation() { None } else { Some(step) }
+    }
+
+    /// The compensation of `step`, upcast to the schema of this build.
+    pub(super) fn compensation_of(&self, step: u32) -> Option<StoredCommand> {
+        let stored = self.step(step).plan.compensation.clone()?;
+        Some(match self.scheduler.catalog.entry_and_payload(&stored) {
+            Ok((entry, payload)) => {
+                StoredCommand { schema: entry.schemas.version, payload, ..stored }
+            }
+            // Return an unreadable compensation unchanged. It never runs, since `end_if_compensated` blocks the saga
+            // first.
+            Err(_) => stored,
+        })
+    }
+
+    /// The event for a compensation of `step` that has ended with `result`. After a fault or a rejection, it returns
+    /// the blocker that makes the saga stuck.
+    pub(super) fn change_for_compensation(
+        &self,
+        step: u32,
+        result: StepResult,
+    ) -> Result<SagaChange, Blocker> {
+        if let StepResult::Fault(fault) = &result {
+            let reason = format!("{} has failed{QUOTE}{fault}", self.describe(step));
+            return Err(Blocker::by_step(step, &reason).with_code(Some(fault.code().as_str())));
+        }
+
+        let compensation = self.compensation_of(step);
+        if let StepResult::Rejection(rejection) = result
+            && let Some(command) = compensation
+        {
+            let entry = self.scheduler.catalog.get(&command.name).ok();
+            let text = entry.map(|entry| (entry.rejection)(&rejection)).unwrap_or_default();
+            let reason = format!("{} was rejected{QUOTE}{text}", self.describe(step));
+            let blocker = Blocker::by_step(step, &reason);
+            let code = entry.and_then(|entry| (entry.rejection_code)(&rejection));
+            return Err(blocker.with_code(code));
+        }
+        Ok(SagaChange::Compensated(()))
+    }
+
+    /// Sends the compensation of `step` once more after [`REPEAT_AFTER`], if the step did not succeed and is
+    /// *external*. An external step acts outside of the journal, so it may take effect although no success is recorded.
+    ///
+    /// Suppose a request to charge a card times out, and reaches the bank only after the refund. The second refund then
+    /// undoes the charge. It is an ordinary job, so the saga does not wait for it.
+    pub(super) fn repeat_compensation_later(&mut self, step: u32) {
+        let jobs = &self.sagas.jobs;
+        let saga = self.saga.id.name();
+        let history = &self.saga.history;
+        let origin = self.saga.origin(step, history.step(step).identity);
+        let step = history.step(step);
+
+        if Failpoint::TxCompensatedTwice.is_active()
+            && step.plan.kind() == StepKind::Command
+            && let Some(command) = step.plan.compensation.clone()
+        {
+            let context = history.began.context.clone();
+            jobs.send(saga, &origin, command, context, self.now.ready(), &mut self.saga.pending);
+        }
+
+        let remote = step.remote.as_deref();
+        let is_external =
+            step.plan.kind().is_external() || remote.is_some_and(|remote| remote.is_external);
+        if !is_external || step.has_succeeded() {
+            return;
+        }
+        let Some(command) = &step.plan.compensation else { return };
+
+        // Do not repeat a compensation that an operator has substituted. Only the program's own is written to be safe
+        // to repeat.
+        if step.planned_compensation.as_ref().is_some_and(|planned| *planned != command.name) {
+            return;
+        }
+
+        // A compensation with a `Tx` is not repeated, since it takes effect exactly once.
+        let takes_no_tx = self.scheduler.catalog.is_plain(&command.name)
+            || remote.is_some_and(|remote| remote.is_compensation_external);
+        if takes_no_tx {
+            let context = history.began.context.clone();
+            let due = self.now.after(REPEAT_AFTER);
+            jobs.send(saga, &origin, command.clone(), context, due, &mut self.saga.pending);
+        }
     }
 }

@@ -2,6 +2,19 @@
 //!
 //! It also finds out if the event can never come because the stream has ended, or if retention may have forgotten the
 //! event. [`rounds`](super::rounds) decides whether the saga may take an event that is found here.
+//!
+//! # Events that a saga may miss
+//!
+//! Such a saga pauses before it acts without the event.
+//!
+//! | the event | is found in |
+//! |---|---|
+//! | was dropped with a future of the function | `Function::check_dropped_events` |
+//! | was dropped with a child | [`dropped_children`](crate::sagas::waits::dropped_children) |
+//! | may belong to another saga, or precedes a postponement | [`rounds`](super::rounds) |
+//! | may be forgotten | this file |
+//!
+//! An operator then gives the saga the event, or lets it go on without. A wait with `.may_miss_events()` never pauses.
 
 use catga_journal::{EventScan, KeptFrom};
 use catga_vocabulary::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
@@ -21,6 +34,7 @@ const READ_MIN: usize = 8;
 
 /// The maximum number of events in one read.
 const READ_MAX: usize = 1024;
+const ACCEPT: &str = "; to deliver it, run `sagas accept`";
 
 /// A step that waits for an event. If several steps of a saga wait for the same event, this is the first of them.
 #[derive(Clone)]
@@ -173,5 +187,33 @@ impl EventWait<'_> {
             kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
         });
         Ok(kept.map(|kept| (mark.offset, kept)))
+    }
+
+    /// The blocker for a wait that may miss `events`. `None` if the wait goes on without them.
+    ///
+    /// `why` has the cause, and what a program writes to remove it.
+    #[cold]
+    pub(super) fn may_miss(&self, events: MissedEvents, why: &str) -> Option<Box<Blocker>> {
+        if self.may_miss_events {
+            return None;
+        }
+        let label = self.plan().label();
+        let stream = &self.stream;
+        if !self.saga.history.began.is_strict {
+            tracing::warn!(saga = %self.saga.id, %stream, "step `{label}` may miss an event, since {why}");
+            return None;
+        }
+
+        let last = events.last.version;
+        let (accept, versions) = match events.first.map(|first| first.version) {
+            Some(first) if first == last => (ACCEPT, format!("version {last}")),
+            Some(first) => (ACCEPT, format!("versions {first} to {last}")),
+            None => ("", format!("versions up to {last}")),
+        };
+        let reason = format!(
+            "step `{label}` may miss an event, since {why}; to go on without it, write `.may_miss_events()` on the \
+             wait or run `sagas skip`{accept}: {versions} of {stream}"
+        );
+        Some(Box::new(Blocker::by_event(reason).missing(self.step, events)))
     }
 }

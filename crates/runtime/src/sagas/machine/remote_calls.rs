@@ -12,7 +12,7 @@
 //! | the same, but an operator has replaced the compensation | withdraws the former compensation |
 //!
 //! A *withdrawal* makes the callee promise never to run the command, or else return the answer that it has recorded.
-//! [`remote_answers`](super::remote_answers) records how an attempt has ended.
+//! [`finishing`](super::finishing) records how an attempt has ended.
 //!
 //! No attempt is started while its callee is away, unless the step has its own `Retry`. The attempt stays due.
 

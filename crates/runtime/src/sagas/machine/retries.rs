@@ -1,7 +1,7 @@
 //! Records a failed attempt at a step or a compensation, and acts on what [`retry`](crate::retry) decides.
 //!
 //! Nothing sleeps here. The time of the next attempt is recorded in the step's failures, and becomes an
-//! [alarm](super::alarms) of the saga, so a retry survives a restart. At that time,
+//! [alarm](super::advancing) of the saga, so a retry survives a restart. At that time,
 //! [`Attempts::runnable`](super::attempts::Attempts::runnable) or
 //! [`RemoteCalls::due`](super::remote_calls::RemoteCalls::due) returns the step again.
 //!
@@ -19,71 +19,15 @@ use catga_vocabulary::FaultCode;
 
 use super::remote_calls::{Purpose, time_left};
 use super::run::Run;
-use super::{Machine, retry_policy, streaks};
-use crate::base::attempt_failure::{AttemptFailure, FailureKind};
+use super::{retry_policy, streaks};
+use crate::base::attempt_failure::AttemptFailure;
 use crate::base::stored_texts::QUOTE;
 use crate::calls::pause_before_timeout;
 use crate::retry::{Next, Policy, WorkClass};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::replay::function::Function;
 use crate::scheduler::downtime::record_clocks;
-use crate::scheduler::refusals;
 use crate::scheduler::time::Now;
-
-impl Machine {
-    /// Returns true if a circuit breaker or a rate limit has refused the attempt at `step`, and the attempt does not
-    /// count. The step then waits for its turn, and records nothing.
-    #[cold]
-    pub(super) fn wait_for_turn(&mut self, step: u32, error: &AttemptFailure) -> bool {
-        let run = &self.run;
-        let Some(callee) = refusals::cause_of(error) else { return false };
-        let retry = retry_policy::policy_of(run, self.function.as_deref(), step);
-        let policy = Policy::new(WorkClass::Job, retry, &run.scheduler.node.limits);
-        if policy.counts_postponed(error.hints()) {
-            return false;
-        }
-        run.sagas.metrics.count_step("postponed");
-        self.attempts.refused.insert(step, callee);
-        self.run.attempted_below = self.run.attempted_below.max(step + 1);
-        true
-    }
-
-    /// Records a failed attempt on this node, at `step` or at its compensation, with the time of the next attempt.
-    ///
-    /// Returns a blocker if only an operator or another release can help.
-    #[cold]
-    pub(super) fn schedule_retry(
-        &mut self,
-        step: u32,
-        error: &AttemptFailure,
-    ) -> Result<(), Blocker> {
-        let run = &mut self.run;
-        let function = self.function.as_deref();
-        // Start the step's time limit if it has not begun, or the step would never time out. The limit of a queued step
-        // normally begins with its first attempt, but an attempt at a command with a `Tx` does not start it.
-        run.dequeue(step, function);
-
-        if error.kind == FailureKind::Permanent {
-            return Err(run.unrecordable(step, &error.to_string()));
-        }
-        run.add_failure(step, None, error, function)
-    }
-
-    /// As [`schedule_retry`](Self::schedule_retry), for an attempt in another application: a step's call, a
-    /// compensation, or a *withdrawal* (a request never to run a command that was sent earlier).
-    pub(super) fn schedule_remote_retry(
-        &mut self,
-        step: u32,
-        purpose: Purpose,
-        error: &AttemptFailure,
-    ) -> Result<(), Blocker> {
-        // The saga no longer needs this attempt, for example because the function has dropped the step meanwhile.
-        if Purpose::of(&self.run, step) != Some(purpose) {
-            return Ok(());
-        }
-        self.run.add_failure(step, Some(purpose), error, self.function.as_deref())
-    }
-}
 
 impl Run {
     /// Records a failed attempt, and schedules the next one. `remote` is set for an attempt in another application.

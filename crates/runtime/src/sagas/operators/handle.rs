@@ -1,7 +1,7 @@
 //! The entry points for programs and operators: [`Sagas`] for all sagas, and [`SagaHandle`] for one saga.
 //!
 //! This file selects a saga, reads its status and cancels it. It also has [`SagaHandle::change`], which commits every
-//! cancel and repair. The other files of this folder add further methods to both types.
+//! cancel and repair. [`search`](super::search) and [`repair`](super::repair) have most other methods of the two types.
 
 use std::sync::Arc;
 

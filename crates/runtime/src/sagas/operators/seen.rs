@@ -1,4 +1,4 @@
-//! Restricts the repair of a [group](super::groups) to the sagas that the operator has seen in that group.
+//! Restricts the repair of a [group](super::search) to the sagas that the operator has seen in that group.
 //!
 //! Suppose an operator looks at a group of 40 stuck sagas, and decides to skip their compensations. By then, five more
 //! sagas are stuck with the same error. The request carries the moment at which the group was read, so it leaves out

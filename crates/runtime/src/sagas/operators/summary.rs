@@ -1,6 +1,6 @@
 //! Summarizes a saga from its name and its record alone, so that a list of sagas need not read their events.
 //!
-//! The summary of a *blocked* (paused or stuck) or failing saga also has the id of its [group](super::groups). That id
+//! The summary of a *blocked* (paused or stuck) or failing saga also has the id of its [group](super::search). That id
 //! is a hash of the command, the state, the code of the error, and the text of the error without the parts that differ
 //! between sagas.
 
@@ -9,8 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::error_pattern::pattern;
 use crate::base::error_texts::ErrorTexts;
-use crate::base::stored_texts;
-use crate::base::stored_texts::NameInReason;
+use crate::base::stored_texts::{self, NameInReason};
 use crate::command::jobs::ids::{SagaParts, saga_parts};
 use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaName, SagaRecord, SagaState, SagaSummary};
 

@@ -1,6 +1,6 @@
 //! Caches, for each event that a saga has received, the offset at which the saga recorded it as a step's result.
 //!
-//! A [search](super::result_search) finds out whether another saga has received an event, by looking for a result that
+//! A [search](super) finds out whether another saga has received an event, by looking for a result that
 //! contains the event. It adds all results that it reads to this cache. A later search can then skip the ranges that
 //! are known not to contain its event. Without the cache, each repetition of some work, such as a monthly saga, would
 //! read the results of all repetitions before it.

@@ -9,7 +9,7 @@
 //! | abandoned | `Planned`, when a new release awaits the step again | open |
 //!
 //! A `saga.compensate`, `saga.keep` or `saga.deadline` has no result, and is never open. The
-//! [compensation](super::compensation) of a step has separate states.
+//! [compensation](super) of a step has separate states.
 
 use catga_vocabulary::Timestamp;
 
