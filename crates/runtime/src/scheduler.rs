@@ -52,7 +52,7 @@ pub(crate) mod held_time;
 pub(crate) mod inspection;
 pub(crate) mod limiter;
 pub(crate) mod listing;
-mod owner;
+pub(crate) mod owner;
 pub(crate) mod pointer;
 pub(crate) mod refusals;
 pub(crate) mod restore;

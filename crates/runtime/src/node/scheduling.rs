@@ -12,8 +12,8 @@ use crate::calls::{Calls, Links};
 use crate::jobs::schedules::CheckedSchedule;
 use crate::jobs::{JobRuntime, ScheduledJobs};
 use crate::sagas::{SagaRuntime, ScheduledSagas};
-use crate::scheduler::Scheduler;
 use crate::scheduler::scheduled_work::{Queue, Registration};
+use crate::scheduler::{Scheduler, owner};
 use crate::subscribers::is_failure_wanted;
 
 /// All kinds of work. A draining node waits for the workers of each kind in this order.
@@ -60,7 +60,7 @@ impl Scheduling {
     /// them.
     pub(super) fn spawn_scheduler(&self) -> Task {
         let scheduling = self.clone();
-        let run = async move { scheduling.scheduler.run(&kinds(), &scheduling).await };
+        let run = async move { owner::run(&scheduling.scheduler, &kinds(), &scheduling).await };
         self.scheduler.node.host.spawn("agenda", Box::pin(run))
     }
 }

@@ -129,6 +129,7 @@ use super::records::instance::Instance;
 use super::records::record::Blocker;
 use super::replay::function::Function;
 use super::waits::dropped_children::answer_holds_event;
+use super::waits::paused_children::find_paused;
 use super::{EventWaits, SagaRuntime, step_slots};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Work;
@@ -393,7 +394,7 @@ impl Machine {
     /// Pauses the saga if an awaited child, or a descendant of one, is paused for an event. A timer may end that child,
     /// and the saga would go on as if the event had never come.
     async fn pause_with_child(&mut self) -> Result<(), Fault> {
-        let paused = self.run.saga.paused_children(&*self.run.scheduler.node.journal).await?;
+        let paused = find_paused(&self.run.saga, &*self.run.scheduler.node.journal).await?;
         if paused.is_empty() {
             return Ok(());
         }

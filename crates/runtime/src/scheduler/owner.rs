@@ -47,47 +47,49 @@ struct Owner<'s> {
     ended: Arc<Watermark>,
 }
 
-impl Scheduler {
-    /// Runs an `Owner` of the `kinds` of work item whenever this node owns scheduled work.
-    ///
-    /// Returns once the node has drained at shutdown, or once its release is outdated: the journal has a schema that
-    /// this release cannot read. Returns at once if the journal has no clock.
-    pub(crate) async fn run<State>(self: &Arc<Self>, kinds: &[Registration<State>], state: &State) {
-        let _stopped = SignalOnDrop(&self.drain.stopped);
-        let commands = &self.commands;
-        let journal = &self.commands.node.journal;
-        let changes = commands.balancer.ownership_changes();
-        while journal.time_ms().is_some() && !self.drain.has_begun() && !changes.is_closed() {
-            if commands.releases.outdated().is_some() {
-                break;
-            }
-
-            // The epoch is a number that stays the same while this node owns the same work items. Read `changes` first,
-            // so that a change between the two reads is not missed.
-            let mut seen = changes.get();
-            let epoch = commands.balancer.scheduler_epoch();
-            if epoch.is_none() {
-                // This node owns no work items until the ownership changes.
-                unless(self.draining(), changes.reach(seen.next())).await;
-                continue;
-            }
-
-            let ownership_changed = async {
-                // `reach` returns false once `changes` is closed, which ends the owner too.
-                while changes.reach(seen.next()).await {
-                    seen = changes.get();
-                    if commands.balancer.scheduler_epoch() != epoch {
-                        break;
-                    }
-                }
-            };
-            let ended = unless(commands.releases.until_outdated(), ownership_changed);
-
-            let owner = Owner::new(self, kinds, state);
-            unless(ended, Box::pin(owner.run())).await;
-            drop(owner);
-            work_counts::clear(self);
+/// Runs an `Owner` of the `kinds` of work whenever this node owns scheduled work.
+///
+/// Returns once the node has drained at shutdown, or once its release is outdated: the journal has a schema that
+/// this release cannot read. Returns at once if the journal has no clock.
+pub(crate) async fn run<State>(
+    scheduler: &Arc<Scheduler>,
+    kinds: &[Registration<State>],
+    state: &State,
+) {
+    let _stopped = SignalOnDrop(&scheduler.drain.stopped);
+    let commands = &scheduler.commands;
+    let journal = &scheduler.commands.node.journal;
+    let changes = commands.balancer.ownership_changes();
+    while journal.time_ms().is_some() && !scheduler.drain.has_begun() && !changes.is_closed() {
+        if commands.releases.outdated().is_some() {
+            break;
         }
+
+        // The epoch is a number that stays the same while this node owns the same work items. Read `changes` first,
+        // so that a change between the two reads is not missed.
+        let mut seen = changes.get();
+        let epoch = commands.balancer.scheduler_epoch();
+        if epoch.is_none() {
+            // This node owns no work items until the ownership changes.
+            unless(scheduler.draining(), changes.reach(seen.next())).await;
+            continue;
+        }
+
+        let ownership_changed = async {
+            // `reach` returns false once `changes` is closed, which ends the owner too.
+            while changes.reach(seen.next()).await {
+                seen = changes.get();
+                if commands.balancer.scheduler_epoch() != epoch {
+                    break;
+                }
+            }
+        };
+        let ended = unless(commands.releases.until_outdated(), ownership_changed);
+
+        let owner = Owner::new(scheduler, kinds, state);
+        unless(ended, Box::pin(owner.run())).await;
+        drop(owner);
+        work_counts::clear(scheduler);
     }
 }
 

@@ -35,6 +35,7 @@ use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::upcast::check_commands;
 use crate::sagas::replay::function::Function;
+use crate::sagas::waits::paused_children::note_pause;
 use crate::scheduler::time::{Clock, Time};
 
 /// Once the pending events exceed this size, the worker commits them before the saga continues.
@@ -303,7 +304,7 @@ impl Machine {
         blocker.origin.get_or_insert_default().at_ms = blocked_at_ms;
 
         if blocker.is_by_event {
-            self.run.saga.note_pause();
+            note_pause(&mut self.run.saga);
         }
         self.function = None;
         self.run.saga.record.block = Some(blocker);

@@ -38,7 +38,7 @@ use catga_vocabulary::saga::StepResult;
 
 use super::remote_calls::{Purpose, RemoteResult};
 use super::retry_policy::{self, is_timeout};
-use super::{Machine, streaks};
+use super::{Machine, retries, streaks};
 use crate::base::attempt_failure::{AttemptFailure, FailureKind};
 use crate::base::stored_texts;
 use crate::calls::{RemoteWork, WorkAnswer};
@@ -179,7 +179,7 @@ impl Machine {
         if error.kind == FailureKind::Permanent {
             return Err(run.unrecordable(step, &error.to_string()));
         }
-        run.add_failure(step, None, error, function)
+        retries::add_failure(run, step, None, error, function)
     }
 
     /// As [`schedule_retry`](Self::schedule_retry), for an attempt in another application: a step's call, a
@@ -194,7 +194,7 @@ impl Machine {
         if Purpose::of(&self.run, step) != Some(purpose) {
             return Ok(());
         }
-        self.run.add_failure(step, Some(purpose), error, self.function.as_deref())
+        retries::add_failure(&mut self.run, step, Some(purpose), error, self.function.as_deref())
     }
 
     /// Blocks the saga because of the result of `step`. If that is the result of a compensation, the attempt is also
@@ -255,7 +255,7 @@ impl Machine {
     /// Schedules the next question about a saga that is still open in the callee. `state` describes that saga.
     fn ask_again_later(&mut self, step: u32, purpose: Purpose, state: Fault, wait: Duration) {
         let error = AttemptFailure::new(FailureKind::Postponed(wait), state.clone().into());
-        self.run.postpone_remote(step, purpose, &error, wait);
+        retries::postpone_remote(&mut self.run, step, purpose, &error, wait);
 
         if stored_texts::is_saga_blocked(state.message()) {
             // The called saga waits for an operator of the callee. The step hangs until then, so this side reports it

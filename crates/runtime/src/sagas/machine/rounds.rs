@@ -64,7 +64,7 @@ use crate::sagas::records::event::{
 };
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::record::Blocker;
-use crate::sagas::waits::receipts::{key_of_event, key_of_own_event, last_key};
+use crate::sagas::waits::receipts::{foreign_receipt, key_of_event, key_of_own_event, last_key};
 use crate::sagas::waits::searched::Search;
 use crate::sagas::{PREFIX, SagaId};
 
@@ -224,7 +224,7 @@ impl EventWait<'_> {
                 && chain.offset < round_start
             {
                 let last_receipt = last_key(chain, self.plan());
-                let receipt = Box::pin(saga.foreign_receipt(journal, last_receipt)).await?;
+                let receipt = Box::pin(foreign_receipt(saga, journal, last_receipt)).await?;
                 wait.cursor = self.cursor_in_later_round(chain, round_start, receipt);
             }
         }
@@ -284,7 +284,7 @@ impl EventWait<'_> {
             } else if self.cursor.offset < unclaimed_upto.0 {
                 // The saga gets an event of its own round, unless a later round has taken it as an early event.
                 let key = key_of_event(chain, self.plan(), self.cursor.version);
-                let receipt = Box::pin(saga.foreign_receipt(journal, key)).await?;
+                let receipt = Box::pin(foreign_receipt(saga, journal, key)).await?;
                 if receipt.is_some() { TakenByOther::Yes } else { TakenByOther::No }
             } else {
                 // Read no receipt for an event this recent. If another saga has taken it, `claim` below finds that out.
@@ -320,7 +320,7 @@ impl EventWait<'_> {
         let plan = self.plan();
         let version = self.cursor.version;
         for key in [key_of_own_event(chain, plan, version), key_of_event(chain, plan, version)] {
-            if self.saga.foreign_receipt(journal, key).await?.is_some() {
+            if foreign_receipt(self.saga, journal, key).await?.is_some() {
                 return Ok(TakenByOther::Yes);
             }
         }

@@ -35,6 +35,7 @@ use crate::command::stored::{StoredCommand, encode, read, unreadable};
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::sagas::scheduled::QUEUE;
 use crate::sagas::waits::cursors::CursorRecords;
+use crate::sagas::waits::receipts::write_receipts;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::pointer::PointerValue;
@@ -166,7 +167,7 @@ impl Instance {
         // sibling, or the saga of the next instalment) do not take the same event.
         if let Some(event) = received_event {
             self.share_cursor(step);
-            self.write_receipts(step, event);
+            write_receipts(self, step, event);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::listing::RecordScan;
 
-/// The record which says that a child has paused for an event. Both fields are names.
+/// The record which says that a child has paused for an event. Both fields are names of sagas.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PauseNote {
     #[prost(string, tag = "1")]
@@ -25,62 +25,60 @@ pub(crate) struct PauseNote {
     pub(crate) parent: String,
 }
 
-impl Instance {
-    /// If this saga is a child, adds its note to the next effect.
-    pub(crate) fn note_pause(&mut self) {
-        if !self.is_root()
-            && let Some(parent) = self.history.began.parent.clone()
+/// If `saga` is a child, adds its note to the next effect.
+pub(crate) fn note_pause(saga: &mut Instance) {
+    if !saga.is_root()
+        && let Some(parent) = saga.history.began.parent.clone()
+    {
+        let name = saga.id.name().to_owned();
+        let key = prefix_of_pauses(saga) + &derived_key(&name);
+        saga.pending.put(StreamName::from_stored(key), encode(&PauseNote { saga: name, parent }));
+    }
+}
+
+/// Maps each child that is paused for an event, or has such a descendant, to the paused saga.
+pub(crate) async fn find_paused(
+    saga: &Instance,
+    journal: &dyn Journal,
+) -> Result<BTreeMap<String, String>, Fault> {
+    let prefix = prefix_of_pauses(saga);
+    let mut scan = RecordScan::new(journal, &prefix, "");
+    let mut paused = BTreeMap::new();
+    while let Some(found) = scan.next::<PauseNote>().await? {
+        let note = found.record;
+        if is_still_paused(journal, &note).await?
+            && let Some(child) = child_above(saga, journal, &note).await?
         {
-            let saga = self.id.name().to_owned();
-            let key = self.prefix_of_pauses() + &derived_key(&saga);
-            self.pending.put(StreamName::from_stored(key), encode(&PauseNote { saga, parent }));
+            paused.insert(child, note.saga);
         }
     }
+    Ok(paused)
+}
 
-    /// Maps each child that is paused for an event, or has such a descendant, to the paused saga.
-    pub(crate) async fn paused_children(
-        &self,
-        journal: &dyn Journal,
-    ) -> Result<BTreeMap<String, String>, Fault> {
-        let prefix = self.prefix_of_pauses();
-        let mut scan = RecordScan::new(journal, &prefix, "");
-        let mut paused = BTreeMap::new();
-        while let Some(found) = scan.next::<PauseNote>().await? {
-            let note = found.record;
-            if is_still_paused(journal, &note).await?
-                && let Some(child) = self.child_above(journal, &note).await?
-            {
-                paused.insert(child, note.saga);
-            }
+/// The child of `saga` that has written `note`, or is an ancestor of its writer.
+async fn child_above(
+    saga: &Instance,
+    journal: &dyn Journal,
+    note: &PauseNote,
+) -> Result<Option<String>, Fault> {
+    let mut child = note.saga.clone();
+    let mut parent = note.parent.clone();
+    while parent != saga.id.name() {
+        // The root has no parent, and may be costly to load.
+        if parent == saga.family() {
+            return Ok(None);
         }
-        Ok(paused)
+        let loaded = Instance::load(journal, &SagaId::named(&parent)).await?;
+        let grandparent = loaded.and_then(|loaded| loaded.history.began.parent);
+        let Some(grandparent) = grandparent else { return Ok(None) };
+        child = std::mem::replace(&mut parent, grandparent);
     }
+    Ok(Some(child))
+}
 
-    /// The child of this saga that has written `note`, or is an ancestor of its writer.
-    async fn child_above(
-        &self,
-        journal: &dyn Journal,
-        note: &PauseNote,
-    ) -> Result<Option<String>, Fault> {
-        let mut child = note.saga.clone();
-        let mut parent = note.parent.clone();
-        while parent != self.id.name() {
-            // The root has no parent, and may be costly to load.
-            if parent == self.family() {
-                return Ok(None);
-            }
-            let loaded = Self::load(journal, &SagaId::named(&parent)).await?;
-            let grandparent = loaded.and_then(|saga| saga.history.began.parent);
-            let Some(grandparent) = grandparent else { return Ok(None) };
-            child = std::mem::replace(&mut parent, grandparent);
-        }
-        Ok(Some(child))
-    }
-
-    /// `catga.agenda/cursor/FAMILY/paused/`.
-    fn prefix_of_pauses(&self) -> String {
-        self.prefix_of_family() + "paused/"
-    }
+/// `catga.agenda/cursor/FAMILY/paused/`.
+fn prefix_of_pauses(saga: &Instance) -> String {
+    saga.prefix_of_family() + "paused/"
 }
 
 /// Also true while a new owner retries the saga, since that usually ends in the same pause.

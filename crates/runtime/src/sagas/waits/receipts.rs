@@ -40,43 +40,41 @@ pub(crate) struct Receipt {
     pub(crate) family: u64,
 }
 
-impl Instance {
-    /// Adds to the next effect the receipts for the `event` that the wait `step` has just received.
-    pub(crate) fn write_receipts(&mut self, step: u32, event: EventCursor) {
-        let Some(ChainRound { chain, start: round_start }) = self.chain() else { return };
+/// Adds to the next effect the receipts for the `event` that the wait `step` has just received.
+pub(crate) fn write_receipts(saga: &mut Instance, step: u32, event: EventCursor) {
+    let Some(ChainRound { chain, start: round_start }) = saga.chain() else { return };
 
-        let plan = &self.history.step(step).plan;
-        let receipt = encode(&Receipt { event, family: self.family_hash() });
-        let mut put = |key: StreamName| {
-            self.pending_bytes += key.as_str().len() + receipt.len();
-            self.pending.put(key, receipt.clone());
-        };
-        if event.offset < round_start {
-            put(key_of_event(chain, plan, event.version));
-        } else {
-            put(key_of_own_event(chain, plan, event.version));
-        }
-        // The first round starts at the chain's own offset.
-        if chain.offset < round_start {
-            put(last_key(chain, plan));
-        }
+    let plan = &saga.history.step(step).plan;
+    let receipt = encode(&Receipt { event, family: family_hash(saga) });
+    let mut put = |key: StreamName| {
+        saga.pending_bytes += key.as_str().len() + receipt.len();
+        saga.pending.put(key, receipt.clone());
+    };
+    if event.offset < round_start {
+        put(key_of_event(chain, plan, event.version));
+    } else {
+        put(key_of_own_event(chain, plan, event.version));
     }
+    // The first round starts at the chain's own offset.
+    if chain.offset < round_start {
+        put(last_key(chain, plan));
+    }
+}
 
-    /// Reads the receipt `key`, and returns its event. `None` if there is no receipt, or if this saga's family wrote
-    /// it.
-    pub(crate) async fn foreign_receipt(
-        &self,
-        journal: &dyn Journal,
-        key: StreamName,
-    ) -> Result<Option<EventCursor>, Fault> {
-        let own_family = self.family_hash();
-        let Some((_, receipt)) = read::<Receipt>(journal, &key).await? else { return Ok(None) };
-        Ok((receipt.family != own_family).then_some(receipt.event))
-    }
+/// Reads the receipt `key`, and returns its event. `None` if there is no receipt, or if the family of `saga` wrote
+/// it.
+pub(crate) async fn foreign_receipt(
+    saga: &Instance,
+    journal: &dyn Journal,
+    key: StreamName,
+) -> Result<Option<EventCursor>, Fault> {
+    let own_family = family_hash(saga);
+    let Some((_, receipt)) = read::<Receipt>(journal, &key).await? else { return Ok(None) };
+    Ok((receipt.family != own_family).then_some(receipt.event))
+}
 
-    fn family_hash(&self) -> u64 {
-        payload_hash(self.family().as_bytes())
-    }
+fn family_hash(saga: &Instance) -> u64 {
+    payload_hash(saga.family().as_bytes())
 }
 
 /// The keys of the receipts to remove when retention forgets the events of `stream` before `kept`.
