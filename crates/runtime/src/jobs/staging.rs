@@ -192,7 +192,7 @@ fn record_of(
     context: StoredContext,
 ) -> Result<JobRecord, Fault> {
     let has_own_type = commands.check_type(command).map_err(Fault::invalid)?;
-    check_size(commands, command).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
+    check_size(&commands.node, command).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
     let mut record = JobRecord::new(commands, origin, command.into(), context);
     if has_own_type {
         record.written_in = commands.ids.session().0;

@@ -18,6 +18,7 @@ use super::records::event::{SagaChange, StepKind, StoredResult};
 use super::records::instance::Instance;
 use super::records::remote_step::Settlement;
 use super::waits::event_waits::wait_key;
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::scheduler::restore::Move;
 use crate::scheduler::time::Now;
@@ -28,13 +29,13 @@ pub(crate) fn command_of(name: &str) -> String {
 }
 
 /// The name of the parent of the saga `name`; `None` if that saga has no parent or is not open.
-pub(crate) async fn parent_of(commands: &Commands, name: &str) -> Result<Option<String>, Fault> {
-    Ok(load_if_open(commands, name).await?.and_then(|saga| saga.history.began.parent))
+pub(crate) async fn parent_of(node: &NodeContext, name: &str) -> Result<Option<String>, Fault> {
+    Ok(load_if_open(node, name).await?.and_then(|saga| saga.history.began.parent))
 }
 
 /// Commits `change` to the saga `name`, unless the saga has ended. After a conflict, the caller must call this again.
 pub(crate) async fn apply(commands: &Commands, name: &str, change: Move<'_>) -> Result<(), Fault> {
-    let Some(mut saga) = load_if_open(commands, name).await? else { return Ok(()) };
+    let Some(mut saga) = load_if_open(&commands.node, name).await? else { return Ok(()) };
     match change {
         Move::Mark(incarnation, application) => {
             mark(&mut saga, incarnation, application, Now::of(commands));
@@ -81,10 +82,10 @@ fn end(saga: &mut Instance, commands: &Commands, there: &str) {
         let answer = StoredResult::of_fault(FaultCode::InDoubt, &why);
         saga.push(now.wall, 0, SagaChange::Answered(answer));
     }
-    saga.end(commands, now);
+    saga.end(&commands.node, now);
 }
 
-async fn load_if_open(commands: &Commands, name: &str) -> Result<Option<Instance>, Fault> {
-    let saga = Instance::load(&*commands.node.journal, &SagaId::named(name)).await?;
+async fn load_if_open(node: &NodeContext, name: &str) -> Result<Option<Instance>, Fault> {
+    let saga = Instance::load(&*node.journal, &SagaId::named(name)).await?;
     Ok(saga.filter(|saga| !saga.has_ended()))
 }

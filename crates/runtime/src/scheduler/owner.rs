@@ -58,7 +58,7 @@ pub(crate) async fn run<State>(
 ) {
     let _stopped = SignalOnDrop(&scheduler.drain.stopped);
     let commands = &scheduler.commands;
-    let journal = &scheduler.commands.node.journal;
+    let journal = &scheduler.node.journal;
     let changes = commands.balancer.ownership_changes();
     while journal.time_ms().is_some() && !scheduler.drain.has_begun() && !changes.is_closed() {
         if commands.releases.outdated().is_some() {

@@ -3,6 +3,7 @@
 
 use catga_vocabulary::EncodedCommand;
 
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::stored::StoredCommand;
 
@@ -15,15 +16,15 @@ pub(crate) fn to_stored(
     command: &EncodedCommand,
 ) -> Result<StoredCommand, String> {
     commands.check_type(command)?;
-    check_size(commands, command)?;
+    check_size(&commands.node, command)?;
     Ok(command.into())
 }
 
 /// Rejects a command that would be too large to run.
-pub(crate) fn check_size(commands: &Commands, command: &EncodedCommand) -> Result<(), String> {
+pub(crate) fn check_size(node: &NodeContext, command: &EncodedCommand) -> Result<(), String> {
     let name = &command.name;
     let bytes = command.payload.len();
-    let limit = commands.node.limits.command_bytes;
+    let limit = node.limits.command_bytes;
     if bytes <= limit {
         return Ok(());
     }

@@ -82,7 +82,7 @@ impl OpenItems {
     /// Fails if the move would put a saga and its child into different journals.
     pub(super) async fn check_children(&self, scheduler: &Scheduler) -> Result<(), Fault> {
         for item in self.0.iter().filter(|item| item.is_saga) {
-            let parent = sagas::module_move::parent_of(&scheduler.commands, &item.name).await?;
+            let parent = sagas::module_move::parent_of(&scheduler.node, &item.name).await?;
             let Some(parent) = parent else { continue };
 
             let parent_moves = !scheduler.catalog.is_saga(&sagas::module_move::command_of(&parent));

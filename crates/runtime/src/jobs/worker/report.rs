@@ -123,7 +123,7 @@ impl<'a> AttemptReport<'a> {
     }
 
     fn extend_streaks(&self, setback: Setback<'_>) {
-        let node = &self.jobs.scheduler.commands.node;
+        let node = &self.jobs.scheduler.node;
         for subject in streak_subjects(&self.command, self.given_name) {
             node.supervisor.streaks.extend(subject, setback, node.host.now());
         }

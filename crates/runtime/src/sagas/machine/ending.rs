@@ -148,7 +148,7 @@ impl Run {
         if self.cancel_reason.is_some() {
             self.saga.pending.delete(self.saga.id.cancel_key());
         }
-        self.saga.end(&self.scheduler.commands, self.now);
+        self.saga.end(&self.scheduler.node, self.now);
         Ok(true)
     }
 

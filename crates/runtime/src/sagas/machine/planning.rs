@@ -331,7 +331,7 @@ impl Run {
             let stored = plan.compensation.insert(command.into());
             let entry = self.scheduler.catalog.entry_of_compensation(stored)?;
             entry.check_type(command)?;
-            check_size(&self.scheduler.commands, command)?;
+            check_size(&self.scheduler.node, command)?;
             check_names_of_work(&self.scheduler.commands, command, &self.context)?;
         }
         Ok(plan)
@@ -350,7 +350,7 @@ impl Run {
             return Ok(kind_of(request).expect("`again` is no step"));
         };
 
-        check_size(&self.scheduler.commands, command)?;
+        check_size(&self.scheduler.node, command)?;
         let entry = self.scheduler.catalog.get(&command.name)?;
         entry.check_type(command)?;
 

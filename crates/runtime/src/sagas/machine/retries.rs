@@ -41,7 +41,7 @@ pub(super) fn add_failure(
     // until the call is so old that the other application may have forgotten its idempotency key.
     let is_withdrawal = remote.is_some_and(|purpose| purpose.is_withdrawal);
     let retry = if is_withdrawal { None } else { retry_policy::policy_of(run, function, step) };
-    let mut policy = Policy::new(WorkClass::Job, retry, &run.scheduler.commands.node.limits);
+    let mut policy = Policy::new(WorkClass::Job, retry, &run.scheduler.node.limits);
     if is_withdrawal || run.has_own_time_limit(step, function) {
         policy = policy.without_period();
     }

@@ -29,6 +29,7 @@ use super::failure_records::StepFailures;
 use super::note::Note;
 use super::run_details::RunDetails;
 use super::run_history::RunHistory;
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::command::stored::{StoredCommand, encode, read, unreadable};
@@ -203,10 +204,10 @@ impl Instance {
     }
 
     /// Records the end of the saga, and queues it for the retention that will forget its steps.
-    pub(crate) fn end(&mut self, commands: &Commands, now: Now) {
+    pub(crate) fn end(&mut self, node: &NodeContext, now: Now) {
         self.push(now.wall, 0, SagaChange::Ended(self.record.run_start));
 
-        let is_kept_forever = commands.node.limits.ended_sagas == Duration::MAX;
+        let is_kept_forever = node.limits.ended_sagas == Duration::MAX;
         if !is_kept_forever {
             let stream = self.id.stream();
             let version = self.record.version;

@@ -300,7 +300,7 @@ impl<'a> Caller<'a> {
         until: Duration,
         offer: Option<Offer<'_>>,
     ) -> Result<AnswerWithOffset, Fault> {
-        let commands = &self.sagas.scheduler.commands;
+        let node = &self.sagas.scheduler.node;
         let answered = async {
             // A worker that took the offer passes the answer back in memory. If that worker stops first, fall back on
             // watching the journal.
@@ -312,7 +312,7 @@ impl<'a> Caller<'a> {
             }
 
             // The watch begins before the first read, so that no change between the two is missed.
-            let watch = commands.node.journal.watch_records(id.stream().as_str());
+            let watch = node.journal.watch_records(id.stream().as_str());
             loop {
                 match self.progress(id, input).await? {
                     Progress::Answered(answer) => return Ok(Some(answer)),
@@ -328,13 +328,13 @@ impl<'a> Caller<'a> {
             }
         };
         if let Ok(Some(answer_or_fault)) =
-            commands.node.deadlines.by(until, answered).await.map(Result::transpose)
+            node.deadlines.by(until, answered).await.map(Result::transpose)
         {
             return answer_or_fault;
         }
 
         // The state is needed only for the error message, so ignore a failed read.
-        let record = read::<SagaRecord>(&*commands.node.journal, id.stream()).await.ok().flatten();
+        let record = read::<SagaRecord>(&*node.journal, id.stream()).await.ok().flatten();
         let state = record.map_or("running", |(_, record)| record.state().as_str());
         let message =
             format!("saga {id} is {state} and has not answered yet; a call with its key joins it");
