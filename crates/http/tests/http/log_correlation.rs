@@ -133,7 +133,7 @@ async fn each_line_has_the_id_once() {
             "done",
             "answered",
             "a request failed",
-            "a send failed",
+            "a job failed",
             "a step of a saga failed",
             "delivery failed",
         ] {

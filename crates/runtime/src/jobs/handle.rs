@@ -449,7 +449,7 @@ impl<'a> Sends<'a> {
         let scheduler = &self.0.scheduler;
         let writes = job.discarding(&scheduler.node);
         scheduler.commands.request_side_effect(writes).await?;
-        tracing::info!(job = name, command = job.record.command.name, "discarded a send");
+        tracing::info!(job = name, command = job.record.command.name, "discarded a job");
         Ok(())
     }
 

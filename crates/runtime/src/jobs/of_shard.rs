@@ -8,7 +8,7 @@ use bytes::Bytes;
 use catga_vocabulary::{Fault, FaultCode};
 
 use super::JobRecord;
-use super::saga_start::{SagaStart, begin_by_send};
+use super::saga_start::{SagaStart, begin_by_job};
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
 use crate::command::admission::PayloadHashes;
@@ -43,7 +43,7 @@ pub(crate) async fn answer(
     let hashes = PayloadHashes::default();
     let mut call = commands.admission.admit(name, &payload, hashes, &context).await?;
 
-    // This record is never stored. It is built only so that `begin_by_send` can treat the call like a local job.
+    // This record is never stored. It is built only so that `begin_by_job` can treat the call like a local job.
     let job = JobRecord {
         command: StoredCommand { name: name.to_owned(), schema: entry.schemas.version, payload },
         context: StoredContext::new(&context, call.id),
@@ -53,7 +53,7 @@ pub(crate) async fn answer(
     };
     let saga_start = match catalog.callee_of(&job.command) {
         Some(_) => Err(Fault::new(FaultCode::WrongShard, "the shard lacks the command's key")),
-        None => begin_by_send(commands, &job, &entry.schemas, &job.command.payload).await,
+        None => begin_by_job(commands, &job, &entry.schemas, &job.command.payload).await,
     };
 
     let mut said = Said::Reply(Bytes::new());

@@ -27,7 +27,7 @@ use crate::sagas::start::dispatch::KEY_BYTES_MAX;
 ///
 /// If this node lacks the handler, it cannot tell whether the command is a saga. The node that runs the job checks
 /// that later.
-pub(super) fn check_key_of_send(
+pub(super) fn check_key_of_job(
     commands: &Commands,
     sent: &EncodedCommand,
     key: &str,
@@ -63,7 +63,7 @@ pub(super) struct SagaStart {
 ///
 /// # Errors
 /// Besides faults of the journal: when the job has a key, and the saga of that key has another payload.
-pub(super) async fn begin_by_send(
+pub(super) async fn begin_by_job(
     commands: &Commands,
     job: &JobRecord,
     schemas: &CommandSchemas,

@@ -9,7 +9,7 @@ use catga_vocabulary::{Due, EncodedCommand, Fault, FaultCode, StagedSend, Timest
 
 use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
-use super::saga_start::check_key_of_send;
+use super::saga_start::check_key_of_job;
 use super::{JobRecord, follow_up, key, recurring};
 use crate::calls::request::check_names_of_work;
 use crate::command::Commands;
@@ -59,7 +59,7 @@ pub(crate) fn stage(
             } => {
                 commands.node.check_tenant(tenant.as_deref())?;
                 if let Some(key) = key {
-                    check_key_of_send(commands, command, key)?;
+                    check_key_of_job(commands, command, key)?;
                 }
                 check_names_of_work(commands, command, sender.context).map_err(Fault::invalid)?;
                 let origin = origin_of_send(&sender.origin, index, command);
@@ -76,7 +76,7 @@ pub(crate) fn stage(
                 }
                 record.limit = concurrency.as_ref().map(|(key, most)| Limit::new(key, *most));
 
-                if let (Some(schedule), Some(name)) = (schedule, name) {
+                if let Some(schedule) = schedule && let Some(name) = name {
                     record.policy = StoredPolicy::of(policy, Timestamp::default());
                     recurring::stage(commands, name, record, schedule, sender, &mut writes)?;
                     continue;

@@ -72,9 +72,10 @@ impl Slots {
         let reserve = pin!(take(&self.reserve));
         let (shared_or_reserve, _) = select(shared, reserve).await.factor_first();
 
-        let [own, shared_or_reserve] =
-            [own, shared_or_reserve].map(|permit| permit.expect("the semaphores are never closed"));
-        Slot { _own: own, _shared_or_reserve: shared_or_reserve }
+        Slot {
+            _own: own.expect("the semaphores are never closed"),
+            _shared_or_reserve: shared_or_reserve.expect("the semaphores are never closed"),
+        }
     }
 
     /// Tells the supervisor that work items wait for a slot, so that it can detect a stall.

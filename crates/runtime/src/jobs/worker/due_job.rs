@@ -40,7 +40,7 @@ use crate::command::commit::{JoinedWork, Writes, changed_meanwhile};
 use crate::command::jobs::CurrentWork;
 use crate::command::stored::{StoredCommand, StoredContext};
 use crate::jobs::progress::ProgressWatch;
-use crate::jobs::saga_start::begin_by_send;
+use crate::jobs::saga_start::begin_by_job;
 use crate::jobs::schedules::Occurrence;
 use crate::jobs::stored::StoredJob;
 use crate::jobs::{JobRuntime, follow_up, recurring, remote};
@@ -261,9 +261,8 @@ impl DueJob<'_> {
             .entry_and_payload(command)
             .map_err(AttemptFailure::transient_because)?;
         if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
-            return Err(
-                AttemptFailure::permanent_because(NO_SAGA.to_owned()).with_own(OwnError::NoSaga)
-            );
+            let error = AttemptFailure::permanent_because(NO_SAGA.to_owned());
+            return Err(error.with_own(OwnError::NoSaga));
         }
         if record.or_else.is_some() && record.remote.is_none() {
             follow_up::check_allowed(&scheduler.catalog, &command.name).map_err(follows_saga)?;
@@ -278,10 +277,11 @@ impl DueJob<'_> {
                 let command =
                     StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
                 let calls = &self.jobs.calls;
+                let name = self.name;
                 writes = removal.clone();
                 let attempt = remote::attempt(
                     calls,
-                    self.name,
+                    name,
                     record,
                     remote,
                     command,
@@ -305,7 +305,7 @@ impl DueJob<'_> {
             }
             (None, Handler::Saga(_)) => {
                 writes = removal.clone();
-                let begin = begin_by_send(commands, record, &entry.schemas, &payload);
+                let begin = begin_by_job(commands, record, &entry.schemas, &payload);
                 match Box::pin(begin).await.map_err(error_of_saga_start)? {
                     Some(start) => {
                         writes.append(start.writes);
@@ -390,7 +390,7 @@ impl DueJob<'_> {
             command = record.command.name.as_str(),
             key = record.key.as_deref(),
             correlation_id = self.context.correlation.as_deref(),
-            "a send has joined the earlier saga of its key, and begins no other"
+            "a job has joined the earlier saga of its key, and begins no other"
         );
     }
 }

@@ -43,7 +43,7 @@ impl<'a> AttemptReport<'a> {
             job = self.name,
             command = self.command,
             correlation_id = self.context.correlation.as_deref(),
-            "a send has expired, and is dropped"
+            "a job has expired, and is dropped"
         );
     }
 
@@ -80,7 +80,7 @@ impl<'a> AttemptReport<'a> {
             attempts = failures.attempts,
             error,
             correlation_id = self.context.correlation.as_deref(),
-            "a send failed; trying again"
+            "a job failed; trying again"
         );
     }
 
@@ -109,7 +109,7 @@ impl<'a> AttemptReport<'a> {
                 attempts,
                 error,
                 correlation_id,
-                "a send gave up: its `or_else` follows"
+                "a job gave up: its `or_else` follows"
             ),
             Fate::DeadLetter => tracing::error!(
                 job,
@@ -117,7 +117,7 @@ impl<'a> AttemptReport<'a> {
                 attempts,
                 error,
                 correlation_id,
-                "a send gave up: it is a dead letter"
+                "a job gave up: it is a dead letter"
             ),
         }
     }

@@ -163,7 +163,7 @@ impl Run {
 
         let is_in_group =
             matches!(&request.action, Action::Event(matcher) if matcher.group.is_some());
-        let added_limit = request.within.filter(|_| is_in_group && recorded.plan.due.is_none());
+        let added_limit = if is_in_group && recorded.plan.due.is_none() { request.within } else { None };
         if recorded.is_abandoned || kind != recorded.plan.kind() || added_limit.is_some() {
             // Clear `is_queued` for a child. The flag delays the time limit until the first attempt, and a child has no
             // attempts, so its limit would never begin.

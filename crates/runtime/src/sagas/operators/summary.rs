@@ -102,7 +102,7 @@ fn group_id(saga: &SagaSummary) -> Option<String> {
 
 /// Masks the parts of a blocker's `reason` that differ between sagas, but keeps the name of the compensation or step.
 ///
-/// [`cause`] alone would mask that name too. Sagas that are blocked at different steps would then share a group, and
+/// [`pattern`] alone would mask that name too. Sagas that are blocked at different steps would then share a group, and
 /// one `skip` of the group would skip different steps. A step's name still loses its key and its numbers: `pay/ann`
 /// becomes `pay/…`.
 fn cause_of_blocker(reason: &str) -> String {
@@ -125,7 +125,7 @@ fn cause_of_blocker(reason: &str) -> String {
     format!("{}`{name}`{}", masked(before), masked(after))
 }
 
-/// As [`cause`], but keeps the blanks at both ends of `text`.
+/// As [`pattern`], but keeps the blanks at both ends of `text`.
 fn masked(text: &str) -> String {
     text.replacen(text.trim(), &pattern(text), 1)
 }
