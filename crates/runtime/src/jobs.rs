@@ -19,17 +19,26 @@
 //! A due job is not attempted while an operator has paused it, or while it is [held](crate::scheduler::restore), as
 //! after the restore of a backup.
 //!
-//! The life of a job, in reading order:
+//! # The path of a job that fails
 //!
-//! - [`record`] has the record of a job. [`stored`] reads it together with the job's failed attempts, which a job
-//!   with a large payload keeps in a second record.
-//! - [`policy`] has the options that a program may give a job, such as its retries.
-//! - [`staging`] turns the jobs of a transaction into records.
-//! - [`scheduled`] registers jobs with the scheduler, and [`runtime`] has the state that all jobs share on a node.
-//! - [`backlog`] has the metrics of the jobs that are due.
-//! - [`worker`] makes an attempt at a due job, and records the result.
+//! Each step leads to the next:
+//!
+//! 1. [`staging`] turns a `tx.send` into the job's [`record`], with the options of its [`policy`], and into a
+//!    *pointer*: a small record whose key says when the job is due.
+//! 2. When the pointer is due, the scheduler calls [`scheduled`], which runs the job's [`worker`].
+//! 3. The worker reads the [`stored`] job, and `worker/due_job.rs` makes one attempt. A success removes the job.
+//! 4. `worker/failure.rs` adds a failure to the job's [`Failures`](crate::scheduler::failures::Failures), and
+//!    [`retry`](crate::retry) decides what follows. A retry moves the pointer to a later time, which leads to step 2.
+//! 5. After the last attempt, `worker/ending.rs` writes the dead letter: the same record, without a pointer.
+//! 6. [`handle`] has [`Sends`], with which an operator lists, retries and discards it. A retry gives it a pointer
+//!    again. [`dead_letters`](crate::dead_letters) does the same for the failed work of all features.
+//!
+//! # Other modules
+//!
+//! Beside that path:
+//!
 //! - [`saga_start`] begins the saga of a job, and [`remote`] passes a job to another application.
-//! - [`handle`] has [`Sends`], with which an operator lists, retries and discards jobs.
+//! - [`runtime`] has the state that all jobs share on a node, and [`backlog`] the metrics of those that are due.
 //!
 //! Features that are built on jobs:
 //!

@@ -29,7 +29,8 @@ pub(super) fn stored(
     }
     check_names_of_work(commands, follow_up, context).map_err(Fault::invalid)?;
     commands.check_type(follow_up).map_err(Fault::invalid)?;
-    check_size(&commands.node, follow_up).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
+    check_size(&commands.node, follow_up)
+        .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
     Ok(Box::new(follow_up.into()))
 }
 

@@ -76,7 +76,9 @@ pub(crate) fn stage(
                 }
                 record.limit = concurrency.as_ref().map(|(key, most)| Limit::new(key, *most));
 
-                if let Some(schedule) = schedule && let Some(name) = name {
+                if let Some(schedule) = schedule
+                    && let Some(name) = name
+                {
                     record.policy = StoredPolicy::of(policy, Timestamp::default());
                     recurring::stage(commands, name, record, schedule, sender, &mut writes)?;
                     continue;
@@ -192,7 +194,8 @@ fn record_of(
     context: StoredContext,
 ) -> Result<JobRecord, Fault> {
     let has_own_type = commands.check_type(command).map_err(Fault::invalid)?;
-    check_size(&commands.node, command).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
+    check_size(&commands.node, command)
+        .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
     let mut record = JobRecord::new(commands, origin, command.into(), context);
     if has_own_type {
         record.written_in = commands.ids.session().0;

@@ -279,15 +279,8 @@ impl DueJob<'_> {
                 let calls = &self.jobs.calls;
                 let name = self.name;
                 writes = removal.clone();
-                let attempt = remote::attempt(
-                    calls,
-                    name,
-                    record,
-                    remote,
-                    command,
-                    context,
-                    &mut writes,
-                );
+                let attempt =
+                    remote::attempt(calls, name, record, remote, command, context, &mut writes);
                 Some(Box::pin(attempt).await?)
             }
             (None, Handler::Imported(_)) => unreachable!("the job has recorded its callee"),

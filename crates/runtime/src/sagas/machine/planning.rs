@@ -163,7 +163,8 @@ impl Run {
 
         let is_in_group =
             matches!(&request.action, Action::Event(matcher) if matcher.group.is_some());
-        let added_limit = if is_in_group && recorded.plan.due.is_none() { request.within } else { None };
+        let added_limit =
+            if is_in_group && recorded.plan.due.is_none() { request.within } else { None };
         if recorded.is_abandoned || kind != recorded.plan.kind() || added_limit.is_some() {
             // Clear `is_queued` for a child. The flag delays the time limit until the first attempt, and a child has no
             // attempts, so its limit would never begin.
@@ -275,11 +276,7 @@ impl Run {
     }
 
     /// The plan for a `request` that matches no recorded step.
-    fn new_plan(
-        &self,
-        request: &StepRequest,
-        function: &Function,
-    ) -> Result<Plan, String> {
+    fn new_plan(&self, request: &StepRequest, function: &Function) -> Result<Plan, String> {
         // `saga.keep()` cancels the compensations of the steps that have succeeded. If it cancels at least one, skip
         // the limits on the run's size. The run still cannot grow without end, since each compensation can be cancelled
         // only once.

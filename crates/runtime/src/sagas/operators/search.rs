@@ -213,11 +213,7 @@ impl<'a> Sagas<'a> {
     }
 
     /// Builds the page entry for an open saga. The caller sets `matched`.
-    async fn item_of_open(
-        self,
-        id: &SagaId,
-        record: &SagaRecord,
-    ) -> Result<FoundSaga, Fault> {
+    async fn item_of_open(self, id: &SagaId, record: &SagaRecord) -> Result<FoundSaga, Fault> {
         let scheduler = &self.0.scheduler;
         let is_held = scheduler.holds(record.incarnation).await?;
         let summary = summarize(id, record, is_held, &scheduler.node.error_texts);
@@ -465,11 +461,7 @@ impl<'a> Sagas<'a> {
 
     /// Builds the page entry for an open or ended saga, if it has the state, the start and the outcome that `filter`
     /// wants. The caller sets `matched`.
-    async fn item_of(
-        self,
-        filter: &SagaFilter,
-        id: &SagaId,
-    ) -> Result<Option<FoundSaga>, Fault> {
+    async fn item_of(self, filter: &SagaFilter, id: &SagaId) -> Result<Option<FoundSaga>, Fault> {
         let journal = self.0.scheduler.journal();
         let catalog = &self.0.scheduler.catalog;
         let stream = id.stream();
@@ -597,18 +589,12 @@ pub(super) struct KeyedStreams(Vec<KeyedStream>);
 
 impl KeyedStreams {
     /// The sagas whose keys begin with that of `filter`. `None` if it has no key, or too many sagas have such a key.
-    fn of_beginning(
-        journal: &dyn Journal,
-        filter: &SagaFilter,
-    ) -> Result<Option<Self>, Fault> {
+    fn of_beginning(journal: &dyn Journal, filter: &SagaFilter) -> Result<Option<Self>, Fault> {
         Self::of(journal, filter, false)
     }
 
     /// As [`of_beginning`](Self::of_beginning), for the sagas that have exactly the key of `filter`.
-    fn of_whole_key(
-        journal: &dyn Journal,
-        filter: &SagaFilter,
-    ) -> Result<Option<Self>, Fault> {
+    fn of_whole_key(journal: &dyn Journal, filter: &SagaFilter) -> Result<Option<Self>, Fault> {
         Self::of(journal, filter, true)
     }
 
