@@ -4,7 +4,6 @@ pub(crate) mod access;
 pub(crate) mod admin_token;
 pub(crate) mod callers;
 mod challenge;
-mod cookies;
 pub(crate) mod layer_probe;
 pub(crate) mod layer_recheck;
 pub(crate) mod passes;

@@ -2,7 +2,6 @@
 
 mod node_url;
 mod nodes;
-mod pings;
 
 use std::fmt;
 use std::future::ready;

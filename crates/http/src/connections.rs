@@ -12,11 +12,11 @@ pub(crate) mod https;
 mod log_interval;
 mod opening;
 mod request_phase;
-mod service;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod upgrade;
 
+use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -25,9 +25,14 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::ConnectInfo;
+use axum::http::{Extensions, Request};
+use axum::response::Response;
 use catga_config::SETTINGS;
 use catga_host::{Connection, Host, Listener};
 use catga_runtime::Node;
+use futures_util::TryFutureExt;
+use hyper::body::Incoming;
 use tokio::sync::{Semaphore, watch};
 
 use self::body_discarder::BodyDiscarder;
@@ -38,7 +43,6 @@ use self::log_interval::LogInterval;
 use self::opening::ReadyConnection;
 pub(crate) use self::opening::{Encryption, plain_router};
 use self::request_phase::RequestPhase;
-use self::service::ConnectionService;
 use crate::base::drain::DrainState;
 
 /// The longest head of a request; a longer one is answered with 431.
@@ -289,4 +293,29 @@ fn is_connection_error(error: &io::Error) -> bool {
             | io::ErrorKind::ConnectionAborted
             | io::ErrorKind::ConnectionReset
     )
+}
+
+/// Calls the router for the requests of one connection.
+#[derive(Clone)]
+struct ConnectionService {
+    app: Router,
+    bodies: Arc<BodyDiscarder>,
+    drain: DrainState,
+    peer: SocketAddr,
+    /// Request extensions from the TLS handshake, such as the client certificate.
+    extensions: Extensions,
+}
+
+impl ConnectionService {
+    fn call(
+        &self,
+        mut request: Request<Incoming>,
+    ) -> impl Future<Output = Result<Response, Infallible>> + Send + use<> {
+        request.extensions_mut().insert(ConnectInfo(self.peer));
+        request.extensions_mut().extend(self.extensions.clone());
+        let drain = self.drain.clone();
+        // A router is always ready.
+        let called = tower::Service::call(&mut self.app.clone(), self.bodies.wrap(request));
+        called.map_ok(move |response| drain.close_after(response))
+    }
 }

@@ -2,6 +2,7 @@
 
 mod assembly;
 mod callers;
+mod checks;
 mod drain_gate;
 mod endpoint;
 mod errors;
@@ -12,15 +13,12 @@ mod fallback;
 pub(crate) mod job_route;
 pub(crate) mod job_status;
 pub(crate) mod metrics_page;
-mod policy_faults;
 mod program_paths;
 mod replaced_routes;
 pub(crate) mod route;
 mod settings;
-mod shard_faults;
 pub(crate) mod streams;
 mod swagger;
-mod tenant_faults;
 mod tenant_field;
 
 use std::convert::Infallible;

@@ -7,9 +7,8 @@ mod authenticator;
 #[cfg(feature = "https")]
 mod certificates;
 mod configured;
-mod cookie_token;
+mod own_token;
 mod principal;
-mod scheme_token;
 mod selection;
 #[cfg(feature = "tokens")]
 mod tokens;

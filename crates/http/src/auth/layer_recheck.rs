@@ -11,7 +11,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, UPGRADE};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, COOKIE, HOST, SET_COOKIE, UPGRADE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -23,7 +23,6 @@ use parking_lot::Mutex;
 use tower::ServiceExt;
 
 use super::access::{Access, RECHECK_INTERVAL};
-use super::cookies;
 use super::layer_probe::{REACHED, STRANGER};
 use super::principal::PrincipalReader;
 use crate::base::handler::handler;
@@ -243,7 +242,7 @@ impl Admission {
     /// Sends the request through the layers again, and reports it if that costs the client a cookie.
     async fn repeat(&self) -> Decision {
         let (decision, headers) = self.server.ask(self.request.clone()).await;
-        let rotated = cookies::rotated(&self.request.headers, &headers);
+        let rotated = rotated(&self.request.headers, &headers);
         if matches!(decision, Decision::Passed(_))
             && !rotated.is_empty()
             && !std::mem::replace(&mut self.state.lock().has_rotated, true)
@@ -251,7 +250,7 @@ impl Admission {
             // If a stranger gets the cookie too, it only begins a new session, and the client has lost nothing.
             let (stranger, fresh) = self.server.ask(self.as_stranger()).await;
             if !matches!(stranger, Decision::Undecided)
-                && rotated.iter().any(|name| cookies::set_by(&fresh).all(|(set, _)| set != *name))
+                && rotated.iter().any(|name| set_by(&fresh).all(|(set, _)| set != *name))
             {
                 let finding = FindingCode::CookieLost.finding(
                     "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
@@ -300,4 +299,28 @@ impl Admission {
         request.extensions.insert(ConnectInfo(STRANGER));
         request
     }
+}
+
+/// The names and values of the cookies that `response` sets, except those that it removes.
+pub(super) fn set_by(response: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
+    let lines = response.get_all(SET_COOKIE).into_iter().filter_map(|line| line.to_str().ok());
+    lines
+        .filter(|line| {
+            !line.split(';').any(|attribute| attribute.trim().eq_ignore_ascii_case("max-age=0"))
+        })
+        .filter_map(|line| line.split(';').next()?.trim().split_once('='))
+        .filter(|(_, value)| !value.is_empty())
+}
+
+/// The names of the cookies of `request` to which `response` gives a new value.
+pub(super) fn rotated<'a>(request: &HeaderMap, response: &'a HeaderMap) -> Vec<&'a str> {
+    let sent = || {
+        let lines = request.get_all(COOKIE).into_iter().filter_map(|line| line.to_str().ok());
+        lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='))
+    };
+    set_by(response)
+        .filter(|(name, _)| sent().any(|(sent_name, _)| sent_name == *name))
+        .filter(|new| !sent().any(|old| old == *new))
+        .map(|(name, _)| name)
+        .collect()
 }

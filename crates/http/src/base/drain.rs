@@ -1,11 +1,12 @@
 //! Owns the state of a server that shuts down.
 
-pub(crate) mod closing;
 pub(crate) mod draining;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use tokio::sync::Notify;
 
@@ -41,7 +42,7 @@ impl DrainState {
 
     /// Lets `response` end its connection if the server drains.
     pub(crate) fn close_after(&self, response: Response) -> Response {
-        if self.is_draining() { closing::close_after(response) } else { response }
+        if self.is_draining() { close_after(response) } else { response }
     }
 
     pub(crate) fn is_rejecting(&self) -> bool {
@@ -55,4 +56,13 @@ impl DrainState {
             begun.await;
         }
     }
+}
+
+/// Sets `Connection: close`, so that the client reconnects for its next request. Closing without notice could lose
+/// that request. Over HTTP/2 the header becomes GOAWAY.
+pub(crate) fn close_after(mut response: Response) -> Response {
+    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }

@@ -13,7 +13,8 @@ use catga_host::Host;
 use parking_lot::Mutex;
 
 use super::node_url::NodeUrl;
-use super::{call_headers, http_headers, pings};
+use super::{call_headers, http_headers};
+use crate::ShardAccess;
 
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
@@ -65,7 +66,7 @@ impl Nodes {
         connector: Connector,
     ) -> Self {
         let roster =
-            (urls.len() > 1).then(|| pings::roster(host.clone(), urls.clone(), connector.clone()));
+            (urls.len() > 1).then(|| roster(host.clone(), urls.clone(), connector.clone()));
         let all = urls.into_iter().map(|url| CalleeNode {
             url,
             avoided_until: Mutex::default(),
@@ -174,5 +175,32 @@ impl Drop for Attempt<'_> {
             *self.node.avoided_until.lock() = now + AVOIDED_FOR;
             self.node.pool.lock().take_if(|pool| now >= pool.since + POOL_AGE_MIN);
         }
+    }
+}
+
+/// Enough for a handshake between continents.
+const PING_WAIT: Duration = Duration::from_secs(2);
+
+/// The roster of these nodes, which names them by their URLs.
+pub(super) fn roster(host: Arc<dyn Host>, urls: Vec<NodeUrl>, connector: Connector) -> Arc<Roster> {
+    let client = Client::new(connector).timeout(PING_WAIT);
+    let tasks = host.clone();
+    let ping_all = move |roster: &Arc<Roster>| {
+        for url in &urls {
+            let ping = ping(client.clone(), url.clone(), roster.clone());
+            drop(tasks.spawn("call-ping", Box::pin(ping)));
+        }
+    };
+    Roster::new(host, Box::new(ping_all))
+}
+
+/// A node answers this probe even without room for other requests. Any status shows that it runs.
+async fn ping(client: Client, url: NodeUrl, roster: Arc<Roster>) {
+    let base = ShardAccess::node_of(url.as_str());
+    let Ok(request) = Request::get(format!("{base}/livez")).body("".into()) else { return };
+    match client.send(request).await {
+        Ok(_) | Err(Error::TooLarge { .. }) => roster.note_answer(url.as_str()),
+        Err(Error::TimedOut(_)) => {}
+        Err(_) => roster.note_refusal(url.as_str()),
     }
 }

@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::log_interval::LogInterval;
-use crate::base::drain::closing::close_after;
+use crate::base::drain::close_after;
 use crate::base::handler::handler;
 use crate::base::middleware::map_response;
 use crate::base::trace::{new_trace, trace_of};

@@ -2,7 +2,6 @@
 //! look like those of HTTP/1.1.
 
 mod activity;
-mod messages;
 mod sending;
 #[cfg(test)]
 mod tests;
@@ -13,7 +12,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use axum::http::{Request, StatusCode};
+use axum::body::Body;
+use axum::http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, HOST};
+use axum::http::{HeaderValue, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_host::BoxFuture;
 use hyper::body::Incoming;
@@ -23,8 +24,7 @@ use hyper_util::rt::TokioIo;
 
 use self::activity::Activity;
 use self::sending::{StreamTasks, paced};
-use super::service::ConnectionService;
-use super::{HEAD_BYTES_MAX, OpenConnection};
+use super::{ConnectionService, HEAD_BYTES_MAX, OpenConnection};
 
 /// The requests that a connection may have at once. Chromium opens no more than these.
 const STREAMS_MAX: u32 = 256;
@@ -94,7 +94,7 @@ impl Service<Request<Incoming>> for StreamService {
     type Future = BoxFuture<'static, Result<Response, Infallible>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        messages::as_of_http1(&mut request);
+        as_of_http1(&mut request);
         if request.headers().len() > HEADERS_MAX {
             return Box::pin(ready(
                 Ok(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE.into_response()),
@@ -109,7 +109,7 @@ impl Service<Request<Incoming>> for StreamService {
         };
         Box::pin(async move {
             let mut response = called.await?;
-            if messages::for_http2(&mut response)
+            if for_http2(&mut response)
                 && let Some(open) = &open
             {
                 open.close_connection();
@@ -117,4 +117,33 @@ impl Service<Request<Incoming>> for StreamService {
             Ok(response.map(|body| paced(body, open)))
         })
     }
+}
+
+/// Moves `:authority` into `Host` (RFC 9113, 8.3.1), and joins the cookies that a browser has split (8.2.3).
+fn as_of_http1<B>(request: &mut Request<B>) {
+    let authority =
+        request.uri().authority().map(|authority| HeaderValue::from_str(authority.as_str()));
+    if let Some(Ok(host)) = authority {
+        request.headers_mut().insert(HOST, host);
+    }
+    if let Some(path) = request.uri().path_and_query().cloned() {
+        *request.uri_mut() = path.into();
+    }
+    let cookies = || request.headers().get_all(COOKIE).iter().map(HeaderValue::as_bytes);
+    if cookies().nth(1).is_some()
+        && let Ok(mut all) = HeaderValue::from_bytes(&Vec::from_iter(cookies()).join(&b"; "[..]))
+    {
+        all.set_sensitive(true);
+        request.headers_mut().insert(COOKIE, all);
+    }
+}
+
+/// Removes what hyper leaves out only for HTTP/1.1, and `Connection: close`. Returns true if the response had that.
+fn for_http2(response: &mut Response) -> bool {
+    if matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED) {
+        response.headers_mut().remove(CONTENT_LENGTH);
+        *response.body_mut() = Body::empty();
+    }
+    let connection = response.headers_mut().remove(CONNECTION);
+    connection.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"))
 }

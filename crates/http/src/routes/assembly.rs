@@ -11,14 +11,12 @@ use catga_host::BoxFuture;
 use catga_runtime::Node;
 
 use super::callers::grant_claims_fault;
+use super::checks::{at_any_shard, policy_faults, shard_faults, tenant_faults};
 use super::drain_gate::{DrainGate, close_connections};
 use super::errors::{BodyLayer, styled};
 use super::job_route::job_faults;
-use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
 use super::replaced_routes::refuse_retries;
-use super::shard_faults::{at_any_shard, shard_faults};
-use super::tenant_faults::tenant_faults;
 use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
 use crate::admin::who_am_i::About;

@@ -4,7 +4,7 @@ use axum::http::Method;
 use axum::routing::MethodRouter;
 use catga_vocabulary::{Aggregate, KeyKind};
 
-use super::policy_faults::policy_faults;
+use super::checks::policy_faults;
 use super::{Assembly, ErasedRoute};
 use crate::auth::access::{Access, Policy};
 use crate::base::handler::Handler;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::admin::health::{self, WaitReason};
-use crate::base::drain::closing::close_after;
+use crate::base::drain::close_after;
 use crate::base::handler::handler;
 use crate::base::middleware::map_response;
 use crate::base::trace::{new_trace, trace_of};

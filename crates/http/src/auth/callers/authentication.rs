@@ -4,8 +4,7 @@ use catga_host::Host;
 use catga_runtime::Node;
 
 use super::authenticator::{AuthenticatorFnOnce, ClonedForEachRequest, ProgramVerifier};
-use super::cookie_token::CookieVerifier;
-use super::scheme_token::{CheckToken, SchemeVerifier};
+use super::own_token::{CheckToken, CookieVerifier, SchemeVerifier};
 use super::{ApiKeys, AuthenticationError, Authenticator, CredentialOptions, Principal, Verifier};
 use crate::auth::secret_token::SecretToken;
 use crate::auth::session_cookie::SessionCookie;

@@ -1,32 +1,34 @@
 //! Authenticates callers by JSON Web Tokens, and owns the keys of their issuers.
 
 mod claims;
-mod configured;
 mod fetch;
 #[cfg(test)]
 mod fuzz;
-mod hook;
 mod issuers;
 mod jwt;
 mod key_set;
 mod key_source;
 mod key_store;
 mod kind;
-mod refreshes;
 #[cfg(test)]
 mod tests;
 mod verifier;
 
+use std::error::Error;
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use catga_config::TokenSettings;
+use catga_vocabulary::CatchPanic;
 use serde_json::Value;
 
-use self::claims::ClaimRules;
-use self::hook::Hook;
+use self::claims::{ClaimRules, items};
+use self::jwt::Claims;
 use self::key_source::KeyLocation;
 use self::verifier::TokenVerifier;
 use super::{Authentication, AuthenticationError, CredentialOptions, Principal};
+use crate::auth::access::AccessError;
 
 /// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.
 ///
@@ -221,5 +223,81 @@ impl From<Tokens> for Authentication {
             options: Some(CredentialOptions::Tokens(options)),
             ..Self::new(|host| TokenVerifier::start(host, tokens)).prefix(prefix)
         }
+    }
+}
+
+impl Tokens {
+    /// Overrides the program's token options with the settings, or builds the options from the settings alone.
+    pub(super) fn configured(
+        of_program: Option<Self>,
+        settings: &TokenSettings,
+    ) -> Result<Self, Box<dyn Error>> {
+        let mut tokens = of_program.unwrap_or_else(|| Self::of("", ""));
+        let rules = &mut tokens.rules;
+        settings.issuer.assign(&mut rules.issuers.0)?;
+        settings.audience.assign(&mut rules.audiences)?;
+        settings.audience_claim.assign(&mut rules.audience_claims)?;
+        settings.id_claim.assign(&mut rules.id_claims)?;
+        if !rules.is_complete() {
+            return Err("set both `http.tokens.issuer` and `http.tokens.audience`".into());
+        }
+        settings.tenant_claim.assign(&mut rules.tenant)?;
+        settings.only_grant_claims.assign(&mut rules.grants)?;
+        let required = required_claims(&settings.required_claims.get()?.unwrap_or_default())?;
+        // A setting replaces the program's values only for the claims that it names.
+        rules.required.retain(|(claim, _)| !required.iter().any(|(other, _)| other == claim));
+        rules.required.extend(required);
+        settings.types.assign(&mut tokens.types)?;
+        settings.issuer_ca.assign(&mut tokens.ca)?;
+        settings.allow_plain_http.assign(&mut tokens.allows_plain_http)?;
+        settings.proof_checked_by_gateway.assign(&mut tokens.is_proof_checked)?;
+        match (settings.keys_url.get()?, settings.keys_file.get()?) {
+            (None, None) => Ok(tokens),
+            (Some(url), None) => Ok(tokens.keys_at(url)),
+            (None, Some(file)) => Ok(tokens.keys_in(file)),
+            _ => Err("set `http.tokens.keys_url` or `http.tokens.keys_file`, not both".into()),
+        }
+    }
+}
+
+fn required_claims(list: &str) -> Result<Vec<(String, String)>, String> {
+    let read = |item: &str| match item
+        .split_once('=')
+        .map(|(claim, value)| (claim.trim(), value.trim()))
+    {
+        Some(("", _) | (_, "")) | None => Err(format!(
+            "`http.tokens.required_claims` has `{item}`: write each item as CLAIM=VALUE"
+        )),
+        Some((claim, value)) => Ok((claim.to_owned(), value.to_owned())),
+    };
+    items(list).map(read).collect()
+}
+
+type Function = dyn Fn(Principal, &Value) -> Result<Principal, AuthenticationError> + Send + Sync;
+
+/// The program's function that sees the claims of each verified token.
+#[derive(Clone)]
+struct Hook(Arc<Function>);
+
+impl Hook {
+    /// Runs the function. It cannot extend the expiry of `caller`.
+    async fn run(&self, caller: Principal, claims: Claims) -> Result<Principal, AccessError> {
+        let until = caller.until;
+        let claims = Value::Object(claims);
+        let changed = CatchPanic::new(async { self.0(caller, &claims) }).await;
+        let mut changed =
+            changed.map_err(AccessError::Panicked)?.map_err(|error| match error.into() {
+                AccessError::Unauthenticated(why) => AccessError::InvalidToken(why),
+                other => other,
+            })?;
+        changed.until = changed.until.into_iter().chain(until).min();
+        changed.check().map_err(AccessError::InvalidToken)?;
+        Ok(changed)
+    }
+}
+
+impl fmt::Debug for Hook {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hook")
     }
 }

@@ -1,8 +1,15 @@
 //! Checks at the start that the options of a route fit each other and the callers of the server.
 
+use axum::extract::Request;
+use axum::response::Response;
+use catga_runtime::Node;
+use catga_vocabulary::CurrentCall;
+
+use super::Routes;
 use crate::Rate;
 use crate::auth::access::{Access, CallerFields, NEEDS_CALLERS};
 use crate::auth::callers::Tenants;
+use crate::base::middleware::Next;
 use crate::openapi::operation::Operation;
 use crate::request::fields::Field;
 
@@ -133,4 +140,55 @@ fn remedy_for_guests(operation: &Operation, field: Option<&str>) -> Option<Strin
     } else {
         None
     }
+}
+
+/// Adds an error if the routes name tenants and the node has none, or if they limit tenants that no caller has.
+pub(super) fn tenant_faults(routes: &Routes, access: &Access, faults: &mut Vec<String>) {
+    let of_messages = routes.routes.iter().map(|route| &route.operation.policy);
+    let of_events = routes.events.iter().map(|events| &events.policy);
+    let policies: Vec<_> = of_messages.chain(of_events).collect();
+    let has_rate = access.rates.of_all_routes.limits_tenants()
+        || policies.iter().any(|policy| policy.rate_per_tenant.is_some());
+    let tenants = access.tenants_of_callers();
+    if has_rate && access.callers.is_some() && tenants == Tenants::Never {
+        faults
+            .push("`rate_per_tenant` needs callers with tenants; add `Tokens::tenant`".to_owned());
+    }
+    if access.has_tenants {
+        return;
+    }
+
+    let cause = if tenants == Tenants::Present {
+        "the callers have tenants"
+    } else if !routes.tenant_fields.is_empty() {
+        "the routes have `tenant_field`"
+    } else if policies.iter().any(|policy| policy.fields.tenant.is_some()) {
+        "a route has `.tenant_is(…)`"
+    } else if has_rate {
+        "the routes have `rate_per_tenant`"
+    } else {
+        return;
+    };
+    faults.push(format!(
+        "{cause}, and the node does not keep tenants apart; add `.separate_tenants()` to the builder of the node"
+    ));
+}
+
+/// Adds an error if `node` is a shard, and runs the command of `operation` wherever the request arrives.
+///
+/// That covers a `local` command, and an imported one, whose callee keeps the keys of each calling shard apart.
+pub(super) fn shard_faults(operation: &Operation, node: &Node, faults: &mut Vec<String>) {
+    let Operation { method, path, message, .. } = operation;
+    if operation.is_command && node.lacks_shard_key(message) {
+        faults.push(format!(
+            "{method} {path}: a retry at another shard would run `{message}` again. Add the command to the contract \
+             of the shards, with `.key(…)` in place of `.local::<…>()`. If it is imported, serve a saga of that \
+             contract that sends it"
+        ));
+    }
+}
+
+/// Runs an axum handler of a shard. The node then refuses such a command if the handler gives it a key.
+pub(super) async fn at_any_shard(request: Request, next: Next) -> Response {
+    CurrentCall::at_any_shard().scope(next.run(request)).await
 }
