@@ -285,16 +285,6 @@ impl Connections {
     }
 }
 
-/// True if only this connection failed, and not the listener.
-fn is_connection_error(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionRefused
-            | io::ErrorKind::ConnectionAborted
-            | io::ErrorKind::ConnectionReset
-    )
-}
-
 /// Calls the router for the requests of one connection.
 #[derive(Clone)]
 struct ConnectionService {
@@ -318,4 +308,14 @@ impl ConnectionService {
         let called = tower::Service::call(&mut self.app.clone(), self.bodies.wrap(request));
         called.map_ok(move |response| drain.close_after(response))
     }
+}
+
+/// True if only this connection failed, and not the listener.
+fn is_connection_error(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionRefused
+            | io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::ConnectionReset
+    )
 }

@@ -79,7 +79,7 @@ struct State {
     passed_at: Duration,
     /// The request as the layers last passed it on.
     passed: Option<Arc<Parts>>,
-    /// True if the layers refuse even an immediate repetition, as with a single-use ticket. No recheck is then possible.
+    /// True if the layers refuse even an immediate repetition, as with a single-use ticket. That rules out rechecks.
     is_single_use: bool,
     /// The immediate repetition, as the layers passed it on.
     repeated: Option<Arc<Parts>>,
@@ -242,7 +242,7 @@ impl Admission {
     /// Sends the request through the layers again, and reports it if that costs the client a cookie.
     async fn repeat(&self) -> Decision {
         let (decision, headers) = self.server.ask(self.request.clone()).await;
-        let rotated = rotated(&self.request.headers, &headers);
+        let rotated = rotated_cookies(&self.request.headers, &headers);
         if matches!(decision, Decision::Passed(_))
             && !rotated.is_empty()
             && !std::mem::replace(&mut self.state.lock().has_rotated, true)
@@ -250,7 +250,7 @@ impl Admission {
             // If a stranger gets the cookie too, it only begins a new session, and the client has lost nothing.
             let (stranger, fresh) = self.server.ask(self.as_stranger()).await;
             if !matches!(stranger, Decision::Undecided)
-                && rotated.iter().any(|name| set_by(&fresh).all(|(set, _)| set != *name))
+                && rotated.iter().any(|name| cookies_set_by(&fresh).all(|(set, _)| set != *name))
             {
                 let finding = FindingCode::CookieLost.finding(
                     "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
@@ -302,7 +302,7 @@ impl Admission {
 }
 
 /// The names and values of the cookies that `response` sets, except those that it removes.
-pub(super) fn set_by(response: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
+fn cookies_set_by(response: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
     let lines = response.get_all(SET_COOKIE).into_iter().filter_map(|line| line.to_str().ok());
     lines
         .filter(|line| {
@@ -313,12 +313,12 @@ pub(super) fn set_by(response: &HeaderMap) -> impl Iterator<Item = (&str, &str)>
 }
 
 /// The names of the cookies of `request` to which `response` gives a new value.
-pub(super) fn rotated<'a>(request: &HeaderMap, response: &'a HeaderMap) -> Vec<&'a str> {
+fn rotated_cookies<'a>(request: &HeaderMap, response: &'a HeaderMap) -> Vec<&'a str> {
     let sent = || {
         let lines = request.get_all(COOKIE).into_iter().filter_map(|line| line.to_str().ok());
         lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='))
     };
-    set_by(response)
+    cookies_set_by(response)
         .filter(|(name, _)| sent().any(|(sent_name, _)| sent_name == *name))
         .filter(|new| !sent().any(|old| old == *new))
         .map(|(name, _)| name)

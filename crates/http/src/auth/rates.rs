@@ -271,8 +271,9 @@ impl RateOptions {
     /// # Errors
     /// When the settings are incomplete or contradict each other.
     pub(crate) fn apply(&mut self, http: &HttpSettings) -> Result<(), Box<dyn Error>> {
-        self.all = rate(&http.rate, self.all)?.or(self.all);
-        let failures = rate(&http.failed_authentications, self.failures.or(Some(FAILURES)))?;
+        self.all = configured_rate(&http.rate, self.all)?.or(self.all);
+        let failures =
+            configured_rate(&http.failed_authentications, self.failures.or(Some(FAILURES)))?;
         self.failures = failures.or(self.failures);
         Ok(())
     }
@@ -285,7 +286,7 @@ pub(crate) fn contradictions(http: &HttpSettings) -> impl Iterator<Item = StartF
 
 fn contradiction(section: &RateSettings) -> Option<StartFault> {
     (section.per_second.is_set() && section.per_minute.is_set()).then(|| StartFault::BadOption {
-        option: name(section),
+        option: section_name(section),
         value: with_origins(
             "per second and per minute",
             &[&section.per_second, &section.per_minute],
@@ -294,12 +295,15 @@ fn contradiction(section: &RateSettings) -> Option<StartFault> {
     })
 }
 
-fn name(section: &RateSettings) -> &'static str {
+fn section_name(section: &RateSettings) -> &'static str {
     section.burst.path().trim_end_matches(".burst")
 }
 
 /// The rate of the section; none if it has no setting. A burst alone changes `former`.
-fn rate(section: &RateSettings, former: Option<Rate>) -> Result<Option<Rate>, Box<dyn Error>> {
+fn configured_rate(
+    section: &RateSettings,
+    former: Option<Rate>,
+) -> Result<Option<Rate>, Box<dyn Error>> {
     if let Some(fault) = contradiction(section) {
         return Err(fault.to_string().into());
     }
@@ -309,7 +313,8 @@ fn rate(section: &RateSettings, former: Option<Rate>) -> Result<Option<Rate>, Bo
         (_, None) => Ok(given),
         (Some(rate), Some(burst)) => Ok(Some(rate.burst(burst))),
         (None, Some(_)) => {
-            let why = format!("`{}` needs either `per_second` or `per_minute`", name(section));
+            let why =
+                format!("`{}` needs either `per_second` or `per_minute`", section_name(section));
             Err(with_origins(why, &section.all()).into())
         }
     }

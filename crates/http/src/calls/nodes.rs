@@ -16,6 +16,9 @@ use super::node_url::NodeUrl;
 use super::{call_headers, http_headers};
 use crate::ShardAccess;
 
+/// Enough for a handshake between continents.
+const PING_WAIT: Duration = Duration::from_secs(2);
+
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// How long a node that has failed is tried only after the others.
@@ -66,7 +69,7 @@ impl Nodes {
         connector: Connector,
     ) -> Self {
         let roster =
-            (urls.len() > 1).then(|| roster(host.clone(), urls.clone(), connector.clone()));
+            (urls.len() > 1).then(|| pinging_roster(host.clone(), urls.clone(), connector.clone()));
         let all = urls.into_iter().map(|url| CalleeNode {
             url,
             avoided_until: Mutex::default(),
@@ -178,11 +181,8 @@ impl Drop for Attempt<'_> {
     }
 }
 
-/// Enough for a handshake between continents.
-const PING_WAIT: Duration = Duration::from_secs(2);
-
 /// The roster of these nodes, which names them by their URLs.
-pub(super) fn roster(host: Arc<dyn Host>, urls: Vec<NodeUrl>, connector: Connector) -> Arc<Roster> {
+fn pinging_roster(host: Arc<dyn Host>, urls: Vec<NodeUrl>, connector: Connector) -> Arc<Roster> {
     let client = Client::new(connector).timeout(PING_WAIT);
     let tasks = host.clone();
     let ping_all = move |roster: &Arc<Roster>| {

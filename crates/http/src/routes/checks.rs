@@ -1,4 +1,4 @@
-//! Checks at the start that the options of a route fit each other and the callers of the server.
+//! Checks at the start that the options of the routes fit each other, the callers, and the node's tenants and shards.
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -158,7 +158,7 @@ pub(super) fn tenant_faults(routes: &Routes, access: &Access, faults: &mut Vec<S
         return;
     }
 
-    let cause = if tenants == Tenants::Present {
+    let evidence = if tenants == Tenants::Present {
         "the callers have tenants"
     } else if !routes.tenant_fields.is_empty() {
         "the routes have `tenant_field`"
@@ -170,7 +170,7 @@ pub(super) fn tenant_faults(routes: &Routes, access: &Access, faults: &mut Vec<S
         return;
     };
     faults.push(format!(
-        "{cause}, and the node does not keep tenants apart; add `.separate_tenants()` to the builder of the node"
+        "{evidence}, and the node does not keep tenants apart; add `.separate_tenants()` to the builder of the node"
     ));
 }
 

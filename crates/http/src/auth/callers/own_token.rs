@@ -1,4 +1,4 @@
-//! Takes the token from `Authorization: SCHEME token`, and asks a function of the program whose it is.
+//! Takes a token from `Authorization` or from a session cookie, and asks a function of the program for its caller.
 
 use axum::http::request::Parts;
 use catga_host::BoxFuture;
@@ -54,16 +54,12 @@ impl Verifier for SchemeVerifier {
         request: &'a Parts,
         throttle: Throttle<'a>,
     ) -> BoxFuture<'a, Result<Found, AccessError>> {
-        Box::pin(async move {
-            let Some(token) = token_of(self.scheme, &request.headers) else {
-                return Ok(Found::Nothing);
-            };
-            throttle()?;
-            let find_caller = move || async move {
-                (self.check)(self.node.clone(), token.to_owned()).await.map(Some)
-            };
-            run_authenticator(&self.node, find_caller).await
-        })
+        Box::pin(check_token(
+            &self.node,
+            &self.check,
+            token_of(self.scheme, &request.headers),
+            throttle,
+        ))
     }
 
     fn expected(&self) -> &str {
@@ -126,16 +122,12 @@ impl Verifier for CookieVerifier {
         request: &'a Parts,
         throttle: Throttle<'a>,
     ) -> BoxFuture<'a, Result<Found, AccessError>> {
-        Box::pin(async move {
-            let Some(token) = token_in(self.cookie.name, request) else {
-                return Ok(Found::Nothing);
-            };
-            throttle()?;
-            let find_caller = move || async move {
-                (self.check)(self.node.clone(), token.to_owned()).await.map(Some)
-            };
-            run_authenticator(&self.node, find_caller).await
-        })
+        Box::pin(check_token(
+            &self.node,
+            &self.check,
+            token_in(self.cookie.name, request),
+            throttle,
+        ))
     }
 
     fn expected(&self) -> &str {
@@ -164,4 +156,16 @@ impl Verifier for CookieVerifier {
     fn tenants(&self) -> Tenants {
         Tenants::Unknown
     }
+}
+
+async fn check_token(
+    node: &Node,
+    check: &CheckToken,
+    token: Option<&str>,
+    throttle: Throttle<'_>,
+) -> Result<Found, AccessError> {
+    let Some(token) = token else { return Ok(Found::Nothing) };
+    throttle()?;
+    let find_caller = move || async move { check(node.clone(), token.to_owned()).await.map(Some) };
+    run_authenticator(node, find_caller).await
 }

@@ -85,10 +85,16 @@ impl Tokens {
     /// ```
     pub fn of(issuer: impl AsRef<str>, audience: impl AsRef<str>) -> Self {
         let rules = ClaimRules::new(issuer.as_ref().trim(), audience.as_ref().trim());
-        let keys = KeyLocation::Discovery;
-        let prefix = String::new();
-        let (types, hook, ca, allows_plain_http, is_proof_checked) = Default::default();
-        Self { rules, types, hook, keys, ca, allows_plain_http, is_proof_checked, prefix }
+        Self {
+            rules,
+            types: None,
+            hook: None,
+            keys: KeyLocation::Discovery,
+            ca: None,
+            allows_plain_http: false,
+            is_proof_checked: false,
+            prefix: String::new(),
+        }
     }
 
     /// Reads the key set (JWKS) at `url` in place of discovery. It must be `https`, except at `localhost`.

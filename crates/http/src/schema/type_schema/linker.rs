@@ -46,8 +46,15 @@ impl Linker {
                 listed.push(named);
             }
         }
-        let (enclosing, definitions) = Default::default();
-        Self { probe, root, lists_arguments: false, usage, listed, enclosing, definitions }
+        Self {
+            probe,
+            root,
+            lists_arguments: false,
+            usage,
+            listed,
+            enclosing: Vec::new(),
+            definitions: Vec::new(),
+        }
     }
 
     pub(super) fn link_root(mut self, name: &str, root: &mut Value) -> Vec<Definition> {
