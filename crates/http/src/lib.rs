@@ -65,7 +65,7 @@ pub use auth::secret_token::SecretToken;
 pub use auth::session_cookie::SessionCookie;
 #[doc(hidden)]
 pub use auth::shard_access::ShardAccess;
-pub use base::drain::draining::Draining;
+pub use base::drain::Draining;
 #[doc(hidden)]
 pub use base::program::offer_commands_as;
 pub use calls::HttpCalls;

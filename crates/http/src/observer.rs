@@ -1,6 +1,5 @@
 //! Observes requests: each becomes metrics, a span and a line of the access log.
 
-mod conventions;
 pub(crate) mod own_routes;
 
 use std::sync::{Arc, OnceLock};
@@ -12,6 +11,7 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_monitor::{FailedRequest, Monitor};
 use catga_runtime::Node;
+use catga_telemetry::{OpenSpan, SpanKind, Work};
 use catga_vocabulary::{Context, MessageId, SideEffects};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -19,7 +19,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 
-use self::conventions::ServerDurations;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::base::middleware::Next;
 use crate::base::trace::{RequestTrace, new_trace, trace_in};
@@ -39,6 +38,12 @@ const PATIENCE: Duration = Duration::from_secs(4);
 
 /// A call may time out this much before its deadline, since each hop rounds the remaining time down.
 const ROUNDING: Duration = Duration::from_millis(10);
+
+/// The buckets of OpenTelemetry, plus three smaller ones, since most requests take less than 5 ms.
+const BUCKETS: [f64; 17] = [
+    0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0,
+    7.5, 10.0,
+];
 
 /// Measures and logs requests.
 #[derive(Clone)]
@@ -125,6 +130,20 @@ impl Observer {
         }
     }
 
+    /// Opens the span of a request, and makes it the trace of the call. None without a collector.
+    #[inline]
+    pub(crate) fn open_span(
+        &self,
+        headers: &mut CallHeaders,
+        started: Duration,
+    ) -> Option<Box<OpenSpan>> {
+        let tracer = self.node.tracer()?;
+        let span = tracer.open_entry(headers.context().trace, started)?;
+        headers.set_trace(span.trace());
+        headers.carry_state(tracer);
+        Some(Box::new(span))
+    }
+
     /// A trace id for a request without one.
     pub(crate) fn new_trace(&self) -> u128 {
         new_trace(&**self.node.host())
@@ -159,6 +178,29 @@ impl RouteMetrics {
         } else {
             self.record_status(response, started, info);
         }
+    }
+
+    /// Exports the span of a request, if it is kept.
+    pub(crate) fn end_span(&self, open: OpenSpan, status: StatusCode, started: Duration) {
+        let Some(tracer) = self.observer.node.tracer() else { return };
+        let took = tracer.host().now().saturating_sub(started);
+        let is_slow = tracer.keeps_slow(Work::Request, took);
+        if !tracer.keeps(Work::Request, open, is_slow, status.is_server_error()) {
+            return;
+        }
+        let RouteLabels { method, route } = &self.labels;
+        // A fallback takes all paths.
+        let route = if route == "none" { "/*" } else { route };
+        let mut span = open.end(format!("{method} {route}"), started, took);
+        span.kind = SpanKind::Server;
+        span.set_text("http.request.method", method);
+        span.set_text("http.route", route);
+        span.set_number("http.response.status_code", status.as_u16());
+        if status.is_server_error() {
+            span.set_text("error.type", status.as_u16());
+            span.set_error(status);
+        }
+        tracer.export(vec![span]);
     }
 
     fn record_status(&self, response: &Response, started: Duration, info: &RequestInfo) {
@@ -203,6 +245,42 @@ impl RouteMetrics {
         let at_ms = monitor.node().host().wall_ms();
         let route = format!("{} {}", self.labels.method, self.labels.route);
         monitor.note_failure(&route, FailedRequest { code, text, at_ms, took, trace });
+    }
+}
+
+/// The histograms that OpenTelemetry specifies (<https://opentelemetry.io/docs/specs/semconv/http/>).
+#[derive(Clone)]
+struct ServerDurations(Family<ServerLabels, Histogram>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ServerLabels {
+    http_request_method: String,
+    http_route: String,
+    http_response_status_code: u16,
+}
+
+impl ServerDurations {
+    /// None without telemetry.
+    fn register(node: &Node) -> Option<Self> {
+        node.tracer()?;
+        let family =
+            Family::<ServerLabels, Histogram>::new_with_constructor(|| Histogram::new(BUCKETS));
+        node.register_unprefixed_metrics(|registry| {
+            let name = "http_server_request_duration";
+            let help = "Duration of HTTP server requests";
+            registry.register_with_unit(name, help, Unit::Seconds, family.clone());
+        });
+        Some(Self(family))
+    }
+
+    fn of(&self, route: &RouteLabels, status: StatusCode) -> Histogram {
+        let labels = ServerLabels {
+            http_request_method: if route.method == "other" { "_OTHER" } else { &route.method }
+                .into(),
+            http_route: if route.route == "none" { "" } else { &route.route }.into(),
+            http_response_status_code: status.as_u16(),
+        };
+        self.0.get_or_create(&labels).clone()
     }
 }
 

@@ -4,24 +4,29 @@
 //! that finds none takes that of a *transfer* which has lasted for [`SLOW_AFTER`]. Half of the slots are exempt, for
 //! the oldest transfers, so that a busy moment does not end each long download.
 
-mod transfer;
-
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use axum::body::{Body, HttpBody};
+use axum::BoxError;
+use axum::body::{Body, Bytes, HttpBody};
 use axum::response::Response;
 use catga_host::Host;
 use catga_runtime::Node;
+use hyper::body::{Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use self::transfer::{SharedFlow, Transfer};
 use crate::auth::access::AccessError;
+use crate::request::body::SlotLost;
 
 /// How long a transfer keeps its slot in any case.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
+
+/// A connection buffers each frame whole, so longer ones are handed over in parts.
+const PART_BYTES: usize = 64 << 10;
 
 /// The slots of one server.
 pub(crate) struct Slots {
@@ -107,8 +112,7 @@ impl Slots {
 }
 
 impl Slot {
-    /// The body of the request. It fails with [`SlotLost`](crate::request::body::SlotLost) if the slot goes to another
-    /// request.
+    /// The body of the request. It fails with [`SlotLost`] if the slot goes to another request.
     pub(crate) fn receive(&self, body: Body) -> Body {
         match &self.0 {
             Some(held) if !body.is_end_stream() => Body::new(Transfer::upload(held, body)),
@@ -131,4 +135,119 @@ impl Slot {
 fn is_event_stream(response: &Response) -> bool {
     let media = response.headers().get(axum::http::header::CONTENT_TYPE);
     media.is_some_and(|media| media.as_bytes().starts_with(b"text/event-stream"))
+}
+
+/// Empty once the slot is lost. A connection does not poll a body while its client reads nothing, so the request that
+/// takes the slot frees the memory.
+type SharedFlow = Arc<Mutex<Option<Flow>>>;
+
+type NextFrame = Option<Result<Frame<Bytes>, BoxError>>;
+
+/// What a transfer holds.
+struct Flow {
+    held: Arc<Held>,
+    body: Body,
+    /// What is left of a long frame.
+    rest: Bytes,
+    reader: Option<Waker>,
+}
+
+/// A body that holds the slot of its request, and that another request can end.
+struct Transfer {
+    slots: Arc<Slots>,
+    flow: SharedFlow,
+    /// Set while it is among the open transfers.
+    number: Option<u64>,
+}
+
+impl Transfer {
+    /// It begins once the handler has to wait for the client.
+    fn upload(held: &Arc<Held>, body: Body) -> Self {
+        let flow = Flow { held: Arc::clone(held), body, rest: Bytes::new(), reader: None };
+        let flow = Arc::new(Mutex::new(Some(flow)));
+        Self { slots: Arc::clone(&held.slots), flow, number: None }
+    }
+
+    fn download(held: &Arc<Held>, body: Body) -> Self {
+        let mut transfer = Self::upload(held, body);
+        transfer.begin();
+        transfer
+    }
+
+    fn begin(&mut self) {
+        self.number.get_or_insert_with(|| self.slots.begin_transfer(&self.flow));
+    }
+
+    fn finish(&mut self) {
+        if let Some(number) = self.number.take() {
+            self.slots.finish_transfer(number);
+        }
+    }
+}
+
+impl Flow {
+    /// Drops the body, and returns the permit of its request.
+    fn end(self) -> Option<OwnedSemaphorePermit> {
+        let permit = self.held.permit.lock().take();
+        if let Some(reader) = self.reader {
+            reader.wake();
+        }
+        permit
+    }
+
+    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<NextFrame> {
+        if self.rest.is_empty() {
+            match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
+                Some(Ok(frame)) if frame.data_ref().is_some_and(|data| data.len() > PART_BYTES) => {
+                    self.rest = frame.into_data().unwrap_or_default();
+                }
+                other => {
+                    return Poll::Ready(other.map(|frame| frame.map_err(axum::Error::into_inner)));
+                }
+            }
+        }
+        // A copy, since a slice in the buffer of the connection would keep the whole frame in memory.
+        let part = self.rest.split_to(self.rest.len().min(PART_BYTES));
+        Poll::Ready(Some(Ok(Frame::data(Bytes::copy_from_slice(&part)))))
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+}
+
+impl HttpBody for Transfer {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<NextFrame> {
+        let transfer = self.get_mut();
+        let mut locked = transfer.flow.lock();
+        let Some(flow) = &mut *locked else { return Poll::Ready(Some(Err(SlotLost.into()))) };
+        let part = flow.poll_part(cx);
+        let has_ended = flow.is_at_end() || matches!(part, Poll::Ready(None));
+        flow.reader = part.is_pending().then(|| cx.waker().clone());
+        drop(locked);
+        if has_ended {
+            transfer.finish();
+        } else if part.is_pending() {
+            transfer.begin();
+        }
+        part
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.flow.lock().as_ref().is_some_and(Flow::is_at_end)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let left = |flow: &Flow| Some(flow.body.size_hint().exact()? + flow.rest.len() as u64);
+        self.flow.lock().as_ref().and_then(left).map_or_else(SizeHint::new, SizeHint::with_exact)
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.finish();
+    }
 }

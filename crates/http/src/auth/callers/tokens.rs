@@ -1,7 +1,6 @@
 //! Authenticates callers by JSON Web Tokens, and owns the keys of their issuers.
 
 mod claims;
-mod fetch;
 #[cfg(test)]
 mod fuzz;
 mod issuers;

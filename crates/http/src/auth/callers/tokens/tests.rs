@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::claims::ClaimRules;
-use super::fetch::SecureUrl;
 use super::jwt::Jwt;
 use super::key_set::KeySet;
+use super::key_source::SecureUrl;
 
 #[derive(Deserialize)]
 pub(super) struct Signed {
