@@ -19,12 +19,20 @@ use crate::operator::{Target, encoded};
 #[derive(Debug, Args)]
 pub(crate) struct ExportStreams {
     /// The streams, such as `order/17`.
-    #[arg(value_name = "STREAM", required = true, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(
+        value_name = "STREAM",
+        required_unless_present_any = ["before", "all_streams"],
+        value_parser = NonEmptyStringValueParser::new()
+    )]
     streams: Vec<String>,
+    /// Export all streams of all tenants, so that the file has whatever a handler reads.
+    #[arg(long)]
+    all_streams: bool,
     /// The streams end with this position [default: the latest].
     #[arg(long)]
     position: Option<Position>,
-    /// The streams end before this position, so that a test can run its command again.
+    /// The streams end before this position, so that a test can run its command again. The file also has the
+    /// outcome of that command, and the streams that it has written.
     #[arg(long, value_name = "POSITION", conflicts_with = "position")]
     before: Option<Position>,
     /// The new file, such as `tests/incidents/order-17.json`.
@@ -39,8 +47,10 @@ impl ExportStreams {
         let streams = self.streams.iter().map(|stream| format!("stream={}", encoded(stream)));
         let ends = [("position", self.position), ("before", self.before)];
         let ends = ends.into_iter().filter_map(|(name, end)| Some(format!("{name}={}", end?)));
-        let query = streams.chain(ends).collect::<Vec<_>>().join("&");
-        export(&query, &self.into, &self.target, ".when(&YourService::default(), command)").await
+        let all = self.all_streams.then(|| "all=true".to_owned());
+        let query = streams.chain(ends).chain(all).collect::<Vec<_>>().join("&");
+        let check = if self.before.is_some() { ".then_as_recorded()" } else { "" };
+        export(&query, &self.into, &self.target, &format!(".when_sent_to(builder, command){check}")).await
     }
 }
 
@@ -49,7 +59,9 @@ pub(crate) async fn export_saga(
     into: &Path,
     target: &Target,
 ) -> Done {
-    let [command, key, principal] = [command, key, principal.unwrap_or_default()].map(encoded);
+    let command = encoded(command);
+    let key = encoded(key);
+    let principal = encoded(principal.unwrap_or_default());
     let query = format!("command={command}&key={key}&principal={principal}");
     export(&query, into, target, ".when_replayed(YourService::default).then_continues()").await
 }

@@ -112,6 +112,7 @@ pub use node::modules::ModuleStatus;
 pub use node::pass_records::{PassRecord, PassRecords};
 pub use node::pauses::{Pause, Pauses};
 #[doc(hidden)]
+pub use node::incidents::{Incidents, unrecorded};
 pub use node::performance::Performance;
 #[doc(hidden)]
 pub use node::questions::{Question, Questions, Responder};
@@ -128,7 +129,7 @@ pub use sagas::RecordedCall;
 #[doc(hidden)]
 pub use sagas::hook::{AttemptFuture, DueAttempt, Moment, SagaHook};
 #[doc(hidden)]
-pub use sagas::operators::incident::{Incident, IncidentRun};
+pub use sagas::operators::incident::{Incident, IncidentOutcome, IncidentRun};
 pub use sagas::operators::outlines::SagaOutline;
 pub use sagas::{
     Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,

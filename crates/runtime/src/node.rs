@@ -18,7 +18,7 @@
 //! What operators see and do:
 //! - [`health`] and [`metrics`] report the state of the node, and [`modules`] the state of each module of the program.
 //! - [`pauses`] pauses background work.
-//! - [`inventory`], [`performance`] and [`causation`] provide data for the dashboard.
+//! - [`inventory`], [`performance`], [`causation`] and [`incidents`] provide data for the dashboard.
 //! - [`unexported`] counts what an export of events leaves behind, and [`history_types`] serves the command `check`.
 //!
 //! What the HTTP server and the peers use:
@@ -39,6 +39,7 @@ mod fuzz;
 mod handle;
 pub(crate) mod health;
 pub(crate) mod history_types;
+pub(crate) mod incidents;
 pub(crate) mod inventory;
 pub(crate) mod metrics;
 pub(crate) mod modules;

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_vocabulary::{
-    Context, Message, MessageId, NewEvent, Offset, RecordedEvent, StreamEvent, Timestamp, Tx,
+    Context, Message, MessageId, NewEvent, Offset, StreamEvent, Timestamp, Tx,
 };
 
 use crate::past::PastEvents;
@@ -65,15 +65,4 @@ impl PayloadDecoders {
 /// The decoder for the message `M` and its answers.
 pub(crate) fn reader<M: Message>() -> DecodePayload {
     Value::read::<M::Format>
-}
-
-/// Converts a recorded event back into a new event.
-pub(crate) fn unrecorded(event: &RecordedEvent) -> NewEvent {
-    NewEvent {
-        stream: event.meta.stream.clone(),
-        name: event.name.to_string().into(),
-        schema: event.schema,
-        tags: event.tags.to_vec(),
-        payload: event.payload.clone(),
-    }
 }

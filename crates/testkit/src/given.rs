@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_runtime::IncidentRun;
+use catga_runtime::{IncidentOutcome, IncidentRun};
 use catga_virtual_host::START;
 use catga_vocabulary::secret_fields::with_passwords;
 use catga_vocabulary::{
@@ -29,6 +29,7 @@ pub fn given() -> Given {
         context: Context::default(),
         readers: PayloadDecoders::default(),
         run: None,
+        outcome: None,
     }
 }
 
@@ -72,6 +73,8 @@ pub struct Given {
     pub(crate) readers: PayloadDecoders,
     /// The saga of an incident.
     pub(crate) run: Option<Arc<IncidentRun>>,
+    /// What the command of an incident has recorded.
+    pub(crate) outcome: Option<Arc<IncidentOutcome>>,
 }
 
 impl Given {
@@ -170,6 +173,13 @@ impl Given {
     #[must_use]
     pub fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {
         self.context.principal = Some(principal.into());
+        self
+    }
+
+    /// Sets the grants of the caller.
+    #[must_use]
+    pub fn grants(mut self, grants: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.context.grants = grants.into_iter().collect();
         self
     }
 
@@ -533,7 +543,7 @@ impl Given {
         staged: Staged,
     ) -> Then<R, E> {
         let tenant = self.context.tenant.clone();
-        Then { name: name.to_owned(), given: self.clone(), answer, staged, tenant }
+        Then { name: name.to_owned(), given: self.clone(), answer, staged, tenant, has_tx: true }
     }
 
     async fn finish<R, E: DomainError>(

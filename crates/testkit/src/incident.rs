@@ -1,23 +1,29 @@
-//! Loads what a node has exported, and replays its saga.
+//! Loads what a node has exported, and replays its command or its saga.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use catga_runtime::{Builder, Incident, IncidentRun, Memory};
-use catga_vocabulary::{Layer, Service};
+use catga_runtime::{Builder, CallOptions, Incident, IncidentRun, Incidents, Memory, Node, payload_json, unrecorded};
+use catga_vocabulary::{Command, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service, Staged, Timestamp};
+use serde_json::Value;
 
+use crate::encoded_event::reader;
 use crate::personal::NoCipher;
-use crate::{Given, VirtualHost, block_on};
+use crate::then::numbered;
+use crate::{Given, Then, VirtualHost, block_on};
 
 /// Incidents of a running system.
 impl Given {
     /// Loads an incident file, from the dashboard's "Export as a test" or the commands `sagas export` and
     /// `events export`. A relative path begins at the package of the test.
     ///
-    /// Its events keep their versions, positions, times and callers. The time of the test becomes that of the last
-    /// one. `Personal` values in the file cannot be decrypted.
+    /// Its events keep their versions, positions, times and callers. The test gets the time, the caller and the tenant
+    /// of the command before which they end, or else the time of the last one.
     ///
     /// ```no_run
     /// # fn example<Shop: catga::plumbing::Service + Default>() {
@@ -34,7 +40,7 @@ impl Given {
     #[track_caller]
     pub fn incident(mut self, path: impl AsRef<Path>) -> Self {
         let path = path.as_ref();
-        let Incident { saga, events } = match read(path) {
+        let Incident { saga, events, outcome } = match read(path) {
             Ok(incident) => incident,
             Err(why) => {
                 let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
@@ -49,8 +55,71 @@ impl Given {
             self = self.at(last.meta.at);
             self.past.events = events;
         }
+        if let Some(outcome) = outcome {
+            self = self.at(outcome.at);
+            self.context.principal.clone_from(&outcome.principal);
+            self.context.tenant.clone_from(&outcome.tenant);
+            self.context.correlation.clone_from(&outcome.correlation);
+            self.outcome = Some(Arc::new(outcome));
+        }
         self.run = saga.map(Arc::new).or(self.run);
         self
+    }
+
+    /// Starts `builder` in memory with the given events, and sends `command` to that node. Unlike [`when`](Self::when),
+    /// it suits a service with a `Table`, `States`, `People` or a `NodeHandle`. No subscriber, job or saga runs.
+    ///
+    /// ```no_run
+    /// # fn example(builder: catga::Builder, transfer: impl catga::Command<Reply = ()>) {
+    /// catga_testkit::given().incident("tests/incidents/a-1.json").when_sent_to(builder, transfer).then_as_recorded();
+    /// # }
+    /// ```
+    ///
+    /// An incident has no keys. So its people count as erased, except those whose data its command has recorded.
+    ///
+    /// # Panics
+    /// If the builder cannot start, and in an asynchronous test.
+    #[must_use = "nothing is checked yet: go on with `.then_…`"]
+    #[track_caller]
+    pub fn when_sent_to<C: Command, E: Layer, H: Layer>(
+        &self,
+        builder: Builder<Memory, E, H>,
+        command: C,
+    ) -> Then<C::Reply, C::Error> {
+        let sent = block_on(async {
+            let host = VirtualHost::new(1);
+            host.set_wall(self.now());
+            let builder = builder.host(host.clone()).personal_data(NoCipher);
+            let node = builder.start_for_incident().await.map_err(|error| error.to_string())?;
+            self.give_to(&node).await.map_err(|fault| fault.to_string())?;
+            let given_upto = node.position();
+            host.set_wall(self.now());
+            let answer = node.send(command).context(self.context.clone()).await;
+            let events = events_after(&node, given_upto).await.map_err(|fault| fault.to_string())?;
+            node.shutdown().await;
+            Ok::<_, String>((answer, events))
+        });
+        let (answer, events) = match sent {
+            Ok(sent) => sent,
+            Err(why) => panic!("the node of the test has failed: {why}"),
+        };
+        let mut then = self.then(&format!("`{}`", C::NAME), answer, Staged::default());
+        then.has_tx = false;
+        then.given.readers.fallback = Some(reader::<C>());
+        then.staged.events.extend(events.iter().map(unrecorded));
+        then
+    }
+
+    /// Records the given events on `node`, and lets its read models fold them.
+    async fn give_to(&self, node: &Node) -> Result<(), Fault> {
+        Incidents(node).record(self.past.events()).await?;
+        if let Some(outcome) = &self.outcome {
+            let erased = &people_in(self.past.events()) - &people_in(&outcome.events);
+            Incidents(node).mark_erased(&erased).await?;
+        }
+        // Virtual time advances only when all tasks wait.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        Ok(())
     }
 
     /// Replays the saga of the [incident](Self::incident) with the service that `make` returns. No step runs.
@@ -79,6 +148,104 @@ impl Given {
             Ok(result) => Replayed { run, result },
             Err(why) => panic!("cannot replay the incident: {why}"),
         }
+    }
+}
+
+/// The check of an incident.
+impl<R: fmt::Debug, E: DomainError> Then<R, E> {
+    /// Checks that the command has the outcome that the [incident](Given::incident) has recorded: the same events, or a
+    /// rejection.
+    ///
+    /// The file lacks the secrets of its journal. So any id of `tx.new_id()` equals any other, and `Personal` values are
+    /// compared by their person.
+    ///
+    /// # Panics
+    /// If the outcome differs, or the file has none. The message lists both outcomes.
+    #[track_caller]
+    pub fn then_as_recorded(self) -> Self {
+        let Some(outcome) = &self.given.outcome else {
+            panic!("there is no recorded outcome: export the incident with `--before`, and load it with `incident`")
+        };
+        let describe = |event: &NewEvent| describe_without_secrets(event, outcome.at);
+        let expected: Vec<_> = outcome.events.iter().map(|event| describe(&unrecorded(event))).collect();
+        let replayed: Vec<_> = self.events().iter().map(describe).collect();
+        let (expected_answer, has_answer) = if outcome.is_rejection {
+            ("a rejection", self.rejection().is_some())
+        } else {
+            ("a reply", self.answer.is_ok())
+        };
+        assert!(
+            has_answer && expected == replayed,
+            "then_as_recorded, after {}:\n  the incident has {expected_answer} and\n{}  the test has recorded\n{}  and it \
+             {}\n  If the handler reads a stream or a read model that the file lacks, export more streams, or \
+             `--all-streams`.",
+            self.name,
+            numbered(expected.into_iter()),
+            numbered(replayed.into_iter()),
+            self.answered()
+        );
+        self
+    }
+}
+
+/// Describes an event of a command at the time `at`, without its ciphertexts and the ids that the command has generated.
+fn describe_without_secrets(event: &NewEvent, at: Timestamp) -> String {
+    let mut payload = payload_json(&event.payload);
+    take_ciphertexts(&mut payload, &mut BTreeSet::new());
+    payload.sort_all_objects();
+    let boundary = event.boundary().map(|boundary| format!(" ({boundary:?})")).unwrap_or_default();
+    let mut text = format!("`{}` in {} {payload}{boundary}", event.name, event.stream);
+
+    // A generated id is a UUID of version 7, which begins with the time of its command.
+    let time = format!("{:012x}", at.as_millis());
+    let with_hyphens = format!("{}-{}-7", &time[..8], &time[8..]);
+    for (start, length) in [(with_hyphens, 36), (format!("{time}7"), 32)] {
+        while let Some(found) = text.find(&start)
+            && text.is_char_boundary(found + length)
+        {
+            text.replace_range(found..found + length, "NEW-ID");
+        }
+    }
+    text
+}
+
+/// The stored ids of the people whose data is in `events`.
+fn people_in(events: &[RecordedEvent]) -> BTreeSet<String> {
+    let mut people = BTreeSet::new();
+    for event in events {
+        take_ciphertexts(&mut payload_json(&event.payload), &mut people);
+    }
+    people
+}
+
+/// Removes the ciphertext of each `Personal` in `value`, and adds its person to `people`.
+fn take_ciphertexts(value: &mut Value, people: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| take_ciphertexts(item, people)),
+        Value::Object(fields) => {
+            if let Some(person) = fields.get("person").and_then(Value::as_str).map(str::to_owned)
+                && fields.len() == 2
+                && fields.remove("encrypted").is_some()
+            {
+                people.insert(person);
+            }
+            fields.values_mut().for_each(|field| take_ciphertexts(field, people));
+        }
+        _ => {}
+    }
+}
+
+/// The events of the program that `node` has recorded after `position`.
+pub(crate) async fn events_after(node: &Node, position: Position) -> Result<Vec<RecordedEvent>, Fault> {
+    let mut reader = node.events().all_tenants().after(position);
+    let mut events = Vec::new();
+    loop {
+        let page = reader.page(1000).await?;
+        events.extend(page.events.into_iter().filter(Incident::includes));
+        if !page.has_more {
+            return Ok(events);
+        }
+        reader = reader.resume(page.next);
     }
 }
 

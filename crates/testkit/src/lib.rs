@@ -73,8 +73,9 @@
 //!
 //! # Incidents
 //!
-//! [`Given::incident`] loads streams or a saga that a node has exported. [`Given::when_replayed`] then fails for the
-//! reason that has paused the saga.
+//! [`Given::incident`] loads streams or a saga that a node has exported. [`Given::when_sent_to`] runs a command
+//! again, and [`Then::then_as_recorded`] compares its outcome with the recorded one. [`Given::when_replayed`] fails for
+//! the reason that has paused the saga.
 //!
 //! # Events of former releases
 //!

@@ -59,6 +59,8 @@ pub struct Then<R, E> {
     pub(crate) staged: Staged,
     /// The tenant for which the handler has acted: the given one, or that of `tx.for_tenant`.
     pub(crate) tenant: Option<Arc<str>>,
+    /// False if a node has run the command. `staged` then has only its events.
+    pub(crate) has_tx: bool,
 }
 
 impl<R, E> Then<R, E> {
@@ -73,8 +75,18 @@ impl<R, E> Then<R, E> {
     }
 
     /// The conditions of the effect.
+    ///
+    /// # Panics
+    /// After [`when_sent_to`](Given::when_sent_to).
+    #[track_caller]
     pub fn conditions(&self) -> &[Condition] {
-        &self.staged.conditions
+        &self.transaction().conditions
+    }
+
+    #[track_caller]
+    fn transaction(&self) -> &Staged {
+        assert!(self.has_tx, "a node shows no conditions and no sends: check those after `when`");
+        &self.staged
     }
 
     /// Returns a `Given` for the next command, with the given and the newly recorded events.
@@ -82,6 +94,7 @@ impl<R, E> Then<R, E> {
     /// Create the views of the service again, because existing views are not updated.
     pub fn and(self) -> Given {
         let Self { mut given, staged, tenant, .. } = self;
+        given.outcome = None;
         for event in staged.events {
             given.past.record(event, given.now(), tenant.clone());
         }
@@ -91,7 +104,7 @@ impl<R, E> Then<R, E> {
 
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// Describes the answer, after the subject "it".
-    fn answered(&self) -> String {
+    pub(crate) fn answered(&self) -> String {
         match &self.answer {
             Ok(reply) => format!("replied {reply:?}"),
             Err(Failure::Domain(error)) => {
@@ -168,7 +181,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         }
     }
 
-    fn rejection(&self) -> Option<&E> {
+    pub(crate) fn rejection(&self) -> Option<&E> {
         self.answer.as_ref().err().and_then(Failure::rejection)
     }
 
@@ -383,7 +396,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
     #[track_caller]
     fn expect_sends(&self, step: &str, expected: &[StagedSend]) {
-        let sent = self.with_tenants(&self.staged.sends);
+        let sent = self.with_tenants(&self.transaction().sends);
         let expected = self.with_tenants(expected);
         assert!(
             sent == expected,
@@ -457,7 +470,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// If the conditions differ.
     #[track_caller]
     pub fn then_conditions(self, expected: impl IntoIterator<Item = Condition>) -> Self {
-        let mut unmet: Vec<_> = self.staged.conditions.clone();
+        let mut unmet: Vec<_> = self.conditions().to_vec();
         let mut missing = Vec::new();
         for condition in expected {
             match unmet.iter().position(|left| *left == condition) {
@@ -543,12 +556,12 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     }
 
     fn conflict<'a>(&'a self, past: &'a PastEvents) -> Option<(&'a Condition, &'a RecordedEvent)> {
-        self.staged.conditions.iter().find_map(|it| Some((it, past.conflict(it)?)))
+        self.conditions().iter().find_map(|condition| Some((condition, past.conflict(condition)?)))
     }
 }
 
 /// A numbered list for a message.
-fn numbered(items: impl Iterator<Item = String>) -> String {
+pub(crate) fn numbered(items: impl Iterator<Item = String>) -> String {
     let lines: String =
         (1..).zip(items).map(|(number, item)| format!("    {number}. {item}\n")).collect();
     if lines.is_empty() { "    nothing\n".to_owned() } else { lines }

@@ -1,9 +1,11 @@
 //! Exports a run of a saga, or some streams, as an incident file for tests.
 
+use std::collections::BTreeSet;
+
 use axum::http::header;
 use axum::response::IntoResponse;
-use catga_runtime::{Incident, IncidentRun, Node, StateError};
-use catga_vocabulary::{FaultCode, Position, RecordedEvent};
+use catga_runtime::{Incident, IncidentRun, Incidents, Node, StateError};
+use catga_vocabulary::{FaultCode, Position, RecordedEvent, StreamName};
 
 use super::history::names::stream_named;
 use super::history::parameters::Parameters;
@@ -12,7 +14,7 @@ use super::request::{AdminRequest, AdminRoute, Answer};
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 
-/// The most streams of one file.
+/// The most streams that a request names.
 const STREAMS_MAX: usize = 100;
 
 /// The least bytes that the file has for an event besides its payload.
@@ -30,11 +32,12 @@ const EXPORT: BuiltIn = BuiltIn {
         QueryParam::text("key", "The key of the saga"),
         QueryParam::text("principal", "The caller to whom the key belongs, if it has one"),
         QueryParam::text("stream", "A stream, such as `order/17`; repeatable"),
+        QueryParam::flag("all", "All streams of the program, of all tenants"),
         QueryParam::text(
             "position",
             "The streams end with this position; by default with the latest",
         ),
-        QueryParam::text("before", "The streams end before this position"),
+        QueryParam::text("before", "The streams end before this position. Adds its outcome, and the streams that it has written"),
     ],
     answer: "The incident file, of at most 32 MiB. Only `catga-testkit` reads it",
     reply: Reply::Object,
@@ -46,6 +49,7 @@ struct Selection {
     /// The command, the key and the principal.
     saga: Option<(String, String, Option<String>)>,
     streams: Vec<String>,
+    has_all_streams: bool,
     /// The parameter that ends the streams, and its value.
     end: Option<(&'static str, Position)>,
 }
@@ -67,13 +71,15 @@ impl Selection {
         let key = query.text_or_empty("key").filter(|key| command.is_some() || !key.is_empty());
         let saga = (command, key, query.text("principal"));
         let streams = query.texts("stream");
+        let has_all_streams = query.flag("all");
         let ends = ["position", "before"].map(|name| Some((name, query.one(name, position)?)));
         query.finish()?;
+        let names_streams = has_all_streams || !streams.is_empty();
         let saga = match saga {
             (Some(command), Some(key), principal) => Some((command, key, principal)),
-            (None, None, None) if !streams.is_empty() => None,
+            (None, None, None) if names_streams || matches!(ends, [_, Some(_)]) => None,
             _ => {
-                let why = "give `command` and `key` of a saga, or at least one `stream`";
+                let why = "give `command` and `key` of a saga, `before`, `all`, or at least one `stream`";
                 return Err(Rejection::invalid("command", why));
             }
         };
@@ -85,10 +91,10 @@ impl Selection {
             [position, before] => position.or(before),
         };
         match end {
-            Some((name, _)) if streams.is_empty() => {
+            Some((name, _)) if saga.is_some() && !names_streams => {
                 Err(Rejection::invalid(name, "applies to streams; a saga is exported as it is now"))
             }
-            _ => Ok(Self { saga, streams, end }),
+            _ => Ok(Self { saga, streams, has_all_streams, end }),
         }
     }
 
@@ -99,11 +105,6 @@ impl Selection {
             }
             None => None,
         };
-        Ok(Incident { saga, events: self.events(node).await? })
-    }
-
-    /// All streams as they were at one position.
-    async fn events(&self, node: &Node) -> Result<Vec<RecordedEvent>, Rejection> {
         let applied = node.position();
         let (name, end) = self.end.unwrap_or(("position", applied));
         node.events().all_tenants().before(end).check_places()?;
@@ -112,30 +113,53 @@ impl Selection {
                 format!("nothing is recorded at {end}: this node has applied up to {applied}");
             return Err(Rejection::Missing(what));
         }
-        let before =
-            if name == "before" { end } else { Position { offset: end.offset.next(), ..end } };
-        let mut found = Vec::new();
-        let mut bytes = 0;
-        let mut streams = Vec::new();
+        if name == "position" {
+            let before = Position { offset: end.offset.next(), ..end };
+            let events = self.events(node, BTreeSet::new(), before).await?;
+            return Ok(Incident { saga, events, outcome: None });
+        }
+        let outcome = Incidents(node).outcome(end.offset).await?;
+        let recorded = outcome.iter().flat_map(|outcome| &outcome.events);
+        let written = recorded.map(|event| event.meta.stream.clone()).collect();
+        Ok(Incident { saga, events: self.events(node, written, end).await?, outcome })
+    }
+
+    /// The events before `before` of the selected streams, and of `streams`.
+    async fn events(
+        &self,
+        node: &Node,
+        mut streams: BTreeSet<StreamName>,
+        before: Position,
+    ) -> Result<Vec<RecordedEvent>, Rejection> {
+        let all = || node.events().all_tenants();
         for name in &self.streams {
             let stream = stream_named(node, name).await?;
-            if streams.contains(&stream) {
-                continue;
-            }
-            streams.push(stream.clone());
-            let all = node.events().all_tenants().stream_named(stream.clone());
-            if all.page(1).await?.events.is_empty() {
+            if all().stream_named(stream.clone()).page(1).await?.events.is_empty() {
                 return Err(StateError::NoStream { stream }.into());
             }
-            let mut events = all.before(before);
+            streams.insert(stream);
+        }
+        let readers = if self.has_all_streams {
+            vec![all()]
+        } else {
+            streams.iter().map(|stream| all().stream_named(stream.clone())).collect()
+        };
+
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        for reader in readers {
+            let mut events = reader.before(before);
             loop {
                 let page = events.page(usize::MAX).await?;
-                bytes +=
-                    page.events.iter().map(|it| it.payload.len() + EVENT_BYTES_MIN).sum::<usize>();
+                for event in page.events {
+                    if Incident::includes(&event) || streams.contains(&event.meta.stream) {
+                        bytes += event.payload.len() + EVENT_BYTES_MIN;
+                        found.push(event);
+                    }
+                }
                 if bytes > Incident::BYTES_MAX {
                     return Err(too_large());
                 }
-                found.extend(page.events);
                 if !page.has_more {
                     break;
                 }

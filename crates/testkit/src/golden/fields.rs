@@ -61,9 +61,10 @@ pub(super) fn describe(path: &FieldPath) -> String {
 pub(super) fn unread(event: &RecordedEvent, types: &[EventType]) -> Vec<FieldPath> {
     let probes: Vec<_> = types.iter().filter_map(|ty| Probe::new(event, *ty)).collect();
     // Without a probe it is unknown what a type reads.
-    let Some(first) = probes.first().filter(|_| probes.len() == types.len()) else {
+    if probes.len() != types.len() {
         return Vec::new();
-    };
+    }
+    let Some(first) = probes.first() else { return Vec::new() };
     let mut unread: Vec<FieldPath> = Vec::new();
     for path in fields(&first.value) {
         let is_within = unread.iter().any(|outer| path.starts_with(outer));

@@ -1,12 +1,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_runtime::{StepState, StepStatus};
+use catga_runtime::{StepState, StepStatus, unrecorded};
 use catga_vocabulary::{
     Aggregate, Answer, Command, Projection, RecordedEvent, Staged, StreamKey, StreamName,
 };
 
-use crate::encoded_event::{reader, unrecorded};
+use crate::encoded_event::reader;
 use crate::{Given, IntoEvents, Then};
 
 /// The result of one run of a [`SagaTest`](crate::SagaTest), after all compensations.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_runtime::{Builder, LetterKind, Limits, Node, SagaHandle, SagaSummary, StepState};
+use catga_runtime::{Builder, LetterKind, Limits, Node, SagaHandle, SagaSummary, StepState, unrecorded};
 use catga_vocabulary::{Context, CurrentCall, Fault, NewEvent, Position, RecordedEvent};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::faults::InjectedFault;
 use super::injector::{INJECTED, Injector};
-use crate::encoded_event::unrecorded;
+use crate::incident::events_after;
 use crate::personal::NoCipher;
 use crate::{Given, VirtualHost};
 
@@ -25,7 +25,7 @@ const RETRY_PERIOD: Duration = Duration::from_mins(10);
 /// Long enough for the compensations that are sent once more after a day, and for their retries.
 const AFTERMATH: Duration = Duration::from_hours(25);
 
-/// The page size for reading sagas and events.
+/// The page size for reading sagas.
 const PAGE: usize = 1000;
 
 #[derive(Debug)]
@@ -145,7 +145,7 @@ impl Scenario {
         if let Some(send) = dead.list("", 1).await.map_err(node_failed)?.items.pop() {
             return Err(format!("the send of `{}` is a dead letter: {}", send.source, send.error));
         }
-        saga.events().await.map_err(node_failed)
+        events_after(&saga.node, saga.given_upto).await.map_err(node_failed)
     }
 
     async fn expect_end(&self, saga: &RunningSaga, injector: &Injector) -> Result<(), String> {
@@ -215,22 +215,6 @@ impl RunningSaga {
             let _ = timeout(RETRY_PERIOD, attempt).await;
         }
         Ok(None)
-    }
-
-    async fn events(&self) -> Result<Vec<RecordedEvent>, Fault> {
-        let mut reader = self.node.events().all_tenants().after(self.given_upto);
-        let mut events = Vec::new();
-        loop {
-            let page = reader.page(PAGE).await?;
-            // The claims of unique values are decisions of the program.
-            events.extend(page.events.into_iter().filter(|event| {
-                event.name.strip_prefix("catga.").is_none_or(|name| name.starts_with("unique."))
-            }));
-            if !page.has_more {
-                return Ok(events);
-            }
-            reader = reader.resume(page.next);
-        }
     }
 }
 

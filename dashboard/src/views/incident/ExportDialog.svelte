@@ -5,7 +5,7 @@
   import { freeze } from '../../lib/resource.svelte';
   import { Button, Choice, CommandLine, Copy, Dialog, Notice, T, Text } from '../../ui';
   import Failure from '../../ui/Problem.svelte';
-  import { DIRECTORY, exampleOf, fileOf, nameOf, testOf } from './snippet';
+  import { BUILDER, DIRECTORY, fileOf, nameOf, testOf } from './snippet';
 
   interface Props {
     saga?: { command: string; key: string; principal?: string | null };
@@ -18,31 +18,46 @@
   let { saga, streams = [], position }: Props = $props();
   let open = $state(false);
   let name = $state('');
-  let service = $state('');
+  let builder = $state('');
+  let scope = $state<'all' | 'chosen'>('all');
+  let further = $state('');
   let end = $state<'position' | 'before'>('before');
   let leftOut = $state<string[]>([]);
   let outcome = $state<'running' | { bytes: number } | Problem>();
 
   const offered = $derived([...new Set(streams)]);
-  const chosen = $derived(offered.filter((stream) => !leftOut.includes(stream)));
+  const isAll = $derived(scope === 'all');
+  const named = $derived([
+    ...offered.filter((stream) => !leftOut.includes(stream)),
+    ...further.split('\n').filter((line) => line.trim()),
+  ]);
+  const chosen = $derived(isAll ? [] : named);
+  const content = $derived(saga ? 'saga' : position ? end : 'position');
   const path = $derived(`${DIRECTORY}/${fileOf(name)}`);
-  const code = $derived(testOf(name, service, saga !== undefined));
+  const code = $derived(testOf(name, builder, content));
   const query = $derived<Query>(
     saga
       ? { command: saga.command, key: saga.key, principal: saga.principal }
-      : { stream: chosen, [end]: position },
+      : { stream: chosen, all: isAll, [end]: position },
   );
   const args = $derived(
     saga
       ? ['sagas', 'export', ...(saga.principal ? [`--principal=${saga.principal}`] : [])]
-      : ['events', 'export', ...(position ? [`--${end}=${position}`] : [])],
+      : [
+          'events',
+          'export',
+          ...(position ? [`--${end}=${position}`] : []),
+          ...(isAll ? ['--all-streams'] : []),
+        ],
   );
 
   $effect(() => (open ? freeze() : undefined));
 
   function show() {
     name = nameOf(saga?.command ?? offered[0] ?? '', new Date());
-    [open, leftOut, outcome] = [true, [], undefined];
+    open = true;
+    leftOut = [];
+    outcome = undefined;
   }
 
   function toggle(stream: string) {
@@ -68,19 +83,37 @@
   <Dialog title={t('incident.title')} wide bind:open>
     <p>{t(saga ? 'incident.aboutSaga' : 'incident.aboutStreams')}</p>
     {#if !saga}
-      <fieldset class="row wrap">
-        <legend class="dim small">{t('incident.streams')}</legend>
-        {#each offered as stream (stream)}
-          <label class="row">
-            <input
-              type="checkbox"
-              checked={chosen.includes(stream)}
-              onchange={() => toggle(stream)}
-            />
-            <Text value={stream} mono max={60} />
-          </label>
-        {/each}
-      </fieldset>
+      <div class="row wrap">
+        <Choice
+          label={t('incident.streams')}
+          options={(['all', 'chosen'] as const).map((value) => ({
+            value,
+            label: t(`incident.${value}`),
+          }))}
+          value={scope}
+          onchange={(value) => (scope = value)}
+        />
+        <span class="dim small">{t(`incident.${scope}Hint`)}</span>
+      </div>
+      {#if !isAll}
+        <fieldset class="row wrap">
+          <legend class="dim small">{t('incident.streams')}</legend>
+          {#each offered as stream (stream)}
+            <label class="row">
+              <input
+                type="checkbox"
+                checked={chosen.includes(stream)}
+                onchange={() => toggle(stream)}
+              />
+              <Text value={stream} mono max={60} />
+            </label>
+          {/each}
+        </fieldset>
+        <label class="part dim small">
+          {t('incident.further')}
+          <textarea class="mono" rows="2" spellcheck="false" bind:value={further}></textarea>
+        </label>
+      {/if}
       {#if position}
         <div class="row wrap">
           <Choice
@@ -101,14 +134,14 @@
       <div class="row wrap">
         <span class="dim small"><T key="incident.paste" params={{ directory: DIRECTORY }} /></span>
         <label class="row end dim small">
-          {t(saga ? 'incident.builder' : 'incident.service')}
+          {t('incident.builder')}
           <input
             class="mono"
             size="40"
-            placeholder={exampleOf(saga !== undefined)}
+            placeholder={BUILDER}
             autocomplete="off"
             spellcheck="false"
-            bind:value={service}
+            bind:value={builder}
           />
         </label>
       </div>
@@ -139,7 +172,7 @@
       <Button
         primary
         icon="save"
-        disabled={outcome === 'running' || !(saga || chosen.length > 0)}
+        disabled={outcome === 'running' || (content === 'position' && !isAll && !chosen.length)}
         onclick={save}
       >
         {t('incident.download')}
@@ -163,7 +196,8 @@
   label {
     min-width: 0;
   }
-  input {
+  input,
+  textarea {
     min-width: 0;
     color: var(--text);
   }

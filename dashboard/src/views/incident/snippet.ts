@@ -14,16 +14,21 @@ export function fileOf(name: string): string {
   return `${name.replaceAll('_', '-')}.json`;
 }
 
-/** What makes the services in a program of `catga new`: its builder for a saga, or else one service. */
-export const exampleOf = (isSaga: boolean) =>
-  isSaga ? 'crate::services(catga::Catga::builder())' : 'Shop::default()';
+/** The builder with the services in a program of `catga new`. */
+export const BUILDER = 'crate::services(catga::Catga::builder())';
 
-/** `services` is an expression like that of `exampleOf`. */
-export function testOf(name: string, services: string, isSaga: boolean): string {
-  const made = services.trim() || exampleOf(isSaga);
-  const rest = isSaga
-    ? [`.when_replayed_on(${made})`, '.then_continues();']
-    : [`.when(&${made}, YourCommand { /* … */ })`, '.then_events([/* … */]);'];
+/** What a file has: a saga, or streams that end before a command or with a position. */
+export type Content = 'saga' | 'before' | 'position';
+
+/** `builder` is an expression like `BUILDER`. */
+export function testOf(name: string, builder: string, content: Content): string {
+  const made = builder.trim() || BUILDER;
+  const sent = `.when_sent_to(${made}, YourCommand { /* … */ })`;
+  const rest = {
+    saga: [`.when_replayed_on(${made})`, '.then_continues();'],
+    before: [sent, '.then_as_recorded();'],
+    position: [sent, '.then_events([/* … */]);'],
+  }[content];
   const calls = [`.incident("${DIRECTORY}/${fileOf(name)}")`, ...rest];
   return [
     '#[test]',

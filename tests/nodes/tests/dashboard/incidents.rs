@@ -1,5 +1,6 @@
 //! What a node exports over HTTP, a test loads and replays.
 
+mod commands;
 mod fuzz;
 
 use std::fs;

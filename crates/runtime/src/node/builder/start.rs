@@ -96,6 +96,18 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         replay_run(opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
     }
 
+    /// For `catga-testkit`: starts a node that runs no background work, and reads no configuration.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[doc(hidden)]
+    pub async fn start_for_incident(self) -> Result<Node, StartError> {
+        let mut starting = self.into_untyped().open().await?;
+        starting.is_in_safe_mode = true;
+        starting.is_service = false;
+        starting.run().await
+    }
+
     /// Returns the errors that a start would find in the name, the limits and the backend, after it has applied the
     /// configuration. This opens nothing, and constructs no service.
     #[doc(hidden)]

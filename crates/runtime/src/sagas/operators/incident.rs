@@ -1,6 +1,7 @@
 //! Encodes and decodes an incident file, which carries recorded data from production into a test.
 //!
-//! A node exports one run of a saga, or the events of some streams. A test loads the file to reproduce a problem.
+//! A node exports one run of a saga, or events and the outcome of the command that followed them. A test loads the
+//! file to reproduce a problem.
 //!
 //! The file is JSON, and has each payload as it is stored, in base64. A reader ignores unknown fields, and rejects a
 //! file with another version.
@@ -29,6 +30,25 @@ pub struct Incident {
     pub saga: Option<IncidentRun>,
     /// The events of the chosen streams, in the order of the journal.
     pub events: Vec<RecordedEvent>,
+    /// The outcome of the command before which the events end.
+    pub outcome: Option<IncidentOutcome>,
+}
+
+/// What the journal keeps of one command. It keeps neither the command itself nor what its handler has read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IncidentOutcome {
+    /// The time of the command.
+    pub at: Timestamp,
+    /// Its caller.
+    pub principal: Option<Arc<str>>,
+    /// The tenant for which it has acted.
+    pub tenant: Option<Arc<str>>,
+    /// Its correlation id.
+    pub correlation: Option<Arc<str>>,
+    /// True if it was rejected.
+    pub is_rejection: bool,
+    /// The events that it has recorded.
+    pub events: Vec<RecordedEvent>,
 }
 
 /// One run of a saga, from [`SagaHandle::export`](crate::SagaHandle::export).
@@ -55,6 +75,20 @@ struct File {
     format: String,
     version: u64,
     saga: Option<StoredRun>,
+    events: Vec<StoredEvent>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outcome: Option<StoredOutcome>,
+}
+
+/// An [`IncidentOutcome`] as it is written in the file.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredOutcome {
+    at: Timestamp,
+    principal: Option<String>,
+    tenant: Option<String>,
+    correlation: Option<String>,
+    is_rejection: bool,
     events: Vec<StoredEvent>,
 }
 
@@ -96,6 +130,11 @@ impl Incident {
     /// The maximum size of a file.
     pub const BYTES_MAX: usize = 32 << 20;
 
+    /// True for the events of the program, and for its claims of unique values. False for Catga's other events.
+    pub fn includes(event: &RecordedEvent) -> bool {
+        event.name.strip_prefix("catga.").is_none_or(|name| name.starts_with("unique."))
+    }
+
     /// Returns the bytes of the file; `None` if it would be larger than [`BYTES_MAX`](Self::BYTES_MAX).
     pub fn encode(&self) -> Option<Vec<u8>> {
         let saga = self.saga.as_ref().map(|run| StoredRun {
@@ -104,7 +143,8 @@ impl Incident {
             events: run.events.iter().map(|payload| BASE64.encode(payload)).collect(),
         });
         let events = self.events.iter().map(StoredEvent::of).collect();
-        let file = File { format: FORMAT.to_owned(), version: VERSION, saga, events };
+        let outcome = self.outcome.as_ref().map(StoredOutcome::of);
+        let file = File { format: FORMAT.to_owned(), version: VERSION, saga, events, outcome };
 
         let mut bytes = serde_json::to_vec_pretty(&file).ok()?;
         bytes.push(b'\n');
@@ -136,17 +176,46 @@ impl Incident {
 
     /// Reads a file that is known to have the current version.
     fn decode_current(file: &[u8]) -> Result<Self, String> {
-        let File { saga, events, .. } =
+        let File { saga, events, outcome, .. } =
             serde_json::from_slice(file).map_err(|error| error.to_string())?;
         let saga = saga.map(|StoredRun { stream, reason, events }| {
             let events =
                 events.iter().map(|text| decode_payload(text)).collect::<Result<_, _>>()?;
             Ok::<_, String>(IncidentRun { stream: StreamName::from_stored(stream), reason, events })
         });
-        let events = events.into_iter().map(StoredEvent::decode).collect::<Result<Vec<_>, _>>()?;
-        check_order(&events)?;
-        Ok(Self { saga: saga.transpose()?, events })
+        let outcome = outcome.map(StoredOutcome::decode).transpose()?;
+        Ok(Self { saga: saga.transpose()?, events: decode_events(events)?, outcome })
     }
+}
+
+impl StoredOutcome {
+    fn of(outcome: &IncidentOutcome) -> Self {
+        Self {
+            at: outcome.at,
+            principal: outcome.principal.as_deref().map(str::to_owned),
+            tenant: outcome.tenant.as_deref().map(str::to_owned),
+            correlation: outcome.correlation.as_deref().map(str::to_owned),
+            is_rejection: outcome.is_rejection,
+            events: outcome.events.iter().map(StoredEvent::of).collect(),
+        }
+    }
+
+    fn decode(self) -> Result<IncidentOutcome, String> {
+        Ok(IncidentOutcome {
+            at: self.at,
+            principal: self.principal.map(Arc::from),
+            tenant: self.tenant.map(Arc::from),
+            correlation: self.correlation.map(Arc::from),
+            is_rejection: self.is_rejection,
+            events: decode_events(self.events)?,
+        })
+    }
+}
+
+fn decode_events(stored: Vec<StoredEvent>) -> Result<Vec<RecordedEvent>, String> {
+    let events = stored.into_iter().map(StoredEvent::decode).collect::<Result<Vec<_>, _>>()?;
+    check_order(&events)?;
+    Ok(events)
 }
 
 /// Checks that `events` are in the order of the journal, and that the versions of each stream ascend.

@@ -3,7 +3,7 @@ use catga::history::Offset;
 use catga::messages::{MessageId, SessionId};
 use catga::{EventMeta, Position, RecordedEvent, Tag, Timestamp};
 use catga_fuzz::Choices;
-use catga_runtime::{Incident, IncidentRun};
+use catga_runtime::{Incident, IncidentOutcome, IncidentRun};
 
 fn event(choices: &mut Choices<'_>, number: u64) -> RecordedEvent {
     let position = Position { incarnation: choices.number(), partition: 0, offset: Offset(number) };
@@ -34,8 +34,19 @@ fn an_incident_file_is_read_as_it_was_written() {
             events: (0..choices.below(3)).map(|_| choices.bytes(16).to_vec().into()).collect(),
         });
         let count = choices.below(4) as u64;
-        let incident =
-            Incident { saga, events: (1..=count).map(|it| event(&mut choices, it)).collect() };
+        let events = (1..=count).map(|it| event(&mut choices, it)).collect();
+        let outcome = choices.flip().then(|| {
+            let event = event(&mut choices, count + 1);
+            IncidentOutcome {
+                at: event.meta.at,
+                principal: event.meta.principal.clone(),
+                tenant: event.meta.tenant.clone(),
+                correlation: event.meta.correlation.clone(),
+                is_rejection: choices.flip(),
+                events: vec![event],
+            }
+        });
+        let incident = Incident { saga, events, outcome };
         let mut file = incident.encode().expect("it is small");
         assert_eq!(Incident::decode(&file).as_ref(), Ok(&incident));
         choices.change(&mut file);

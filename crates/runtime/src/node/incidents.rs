@@ -1,0 +1,86 @@
+//! Reads the recorded outcome of a command for an incident file, and gives the events of such a file to the node of a
+//! test.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use catga_journal::EffectSearch;
+use catga_vocabulary::{Context, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent};
+
+use crate::Node;
+use crate::command::admission::PayloadHashes;
+use crate::command::commit::Writes;
+use crate::command::people::keys::key_record;
+use crate::sagas::operators::incident::{Incident, IncidentOutcome};
+
+/// What the export of an incident reads from a node, and what its replay writes.
+#[derive(Clone, Copy, Debug)]
+pub struct Incidents<'n>(pub &'n Node);
+
+impl Incidents<'_> {
+    /// What the effect at `offset` has recorded; `None` if there is no such effect.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn outcome(self, offset: Offset) -> Result<Option<IncidentOutcome>, Fault> {
+        let mut search = EffectSearch::between(Offset(offset.0.saturating_sub(1)), offset);
+        let effect = self.0.0.context.journal.find_effect(&mut search).await?;
+        Ok(effect.map(|effect| IncidentOutcome {
+            at: effect.at,
+            principal: effect.metadata.principal,
+            tenant: effect.metadata.tenant,
+            correlation: effect.metadata.correlation,
+            is_rejection: effect.is_rejection,
+            events: effect.events.into_iter().filter(Incident::includes).collect(),
+        }))
+    }
+
+    /// Records `events` of another journal in their effects, with their times and callers. It checks no tenant, since
+    /// that journal has admitted them.
+    ///
+    /// # Errors
+    /// When an effect is not recorded.
+    pub async fn record(self, events: &[RecordedEvent]) -> Result<(), Fault> {
+        let commands = &self.0.0.commands;
+        for effect in events.chunk_by(|one, next| one.meta.position == next.meta.position) {
+            let meta = &effect[0].meta;
+            let mut context = Context::default();
+            context.principal.clone_from(&meta.principal);
+            context.tenant.clone_from(&meta.tenant);
+            context.correlation.clone_from(&meta.correlation);
+            let events: Vec<_> = effect.iter().map(unrecorded).collect();
+            for event in &events {
+                commands.releases.catalog.admit_encoded(event);
+            }
+            let hashes = PayloadHashes::default();
+            let mut call = commands.admission.admit("an incident", &[], hashes, &NO_CONTEXT).await?;
+            call.at = meta.at;
+            let writes = Writes { events, ..Writes::default() };
+            commands.committer.append_writes(&mut call, writes, &context).await?;
+        }
+        Ok(())
+    }
+
+    /// Marks the people with these stored ids as erased. It records no event, so no read model changes.
+    ///
+    /// # Errors
+    /// When an effect is not recorded.
+    pub async fn mark_erased(self, people: &BTreeSet<String>) -> Result<(), Fault> {
+        for id in people {
+            let writes = Writes { records: vec![key_record(id, Bytes::new())], ..Writes::default() };
+            self.0.0.commands.request_writes(writes).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Converts a recorded event back into a new event.
+pub fn unrecorded(event: &RecordedEvent) -> NewEvent {
+    NewEvent {
+        stream: event.meta.stream.clone(),
+        name: event.name.to_string().into(),
+        schema: event.schema,
+        tags: event.tags.to_vec(),
+        payload: event.payload.clone(),
+    }
+}

@@ -1,0 +1,124 @@
+//! An exported command has its recorded outcome again, whatever its service needs.
+
+use std::time::Duration;
+
+use catga::admin::People;
+use catga::http::Routes;
+use catga::prelude::*;
+use catga::{Builder, NodeHandle, Personal, RootKeys};
+
+use super::{Charge, Charged, Hotel, Note, Room, failure, given_file, hotel};
+use crate::fixture::Site;
+
+/// Moves the bill of one room to another, for the fee that a third room has been charged.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "bill.move")]
+struct MoveBill {
+    from: u32,
+    to: u32,
+}
+
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "bill.moved", stream = Bill, key = bill)]
+struct BillMoved {
+    bill: Uuid,
+    clerk: Personal<String>,
+    by: Option<String>,
+    at: Timestamp,
+    charges: u32,
+}
+
+#[derive(Clone, Default)]
+struct Bill;
+
+#[aggregate(name = "bill")]
+impl Bill {
+    fn moved(&mut self, _event: &BillMoved) {}
+}
+
+struct Charges;
+
+#[table(name = "charges", version = 1, schema = "create table charges (room integer)")]
+impl Charges {
+    fn charged(event: &Charged) -> Rows {
+        rows!("insert into charges values ($1)", event.room)
+    }
+}
+
+struct Reception {
+    charges: Table<Charges>,
+    _people: People,
+    _node: NodeHandle,
+}
+
+#[service]
+impl Reception {
+    async fn move_bill(&self, cmd: MoveBill, tx: &mut Tx) -> Answer<()> {
+        let fee = tx.load::<Room>(&9_u32).await?.map_or(0, |room| room.cents);
+        let cents = tx.load::<Room>(&cmd.from).await?.map_or(0, |room| room.cents);
+        let counts: Vec<u32> = self.charges.rows("select count(*) from charges", ()).await?;
+        let clerk = tx.person("clerk").await?.encrypt(&"Bo".to_owned())?;
+        tx.append(Charged { room: cmd.from, cents: fee });
+        tx.append(Charged { room: cmd.to, cents });
+        let by = tx.context().principal.as_deref().map(str::to_owned);
+        let moved = BillMoved { bill: tx.new_id(), clerk, by, at: tx.now(), charges: counts[0] };
+        tx.append(moved);
+        Ok(())
+    }
+}
+
+fn reception() -> Builder {
+    hotel(Hotel::First).service(|wiring| Reception {
+        charges: wiring.table(),
+        _people: wiring.people(),
+        _node: wiring.node_handle(),
+    })
+}
+
+#[test]
+fn a_command_replays_its_outcome_with_a_table_people_and_a_node_handle() {
+    let [written, all] = catga_testkit::run(1, async |host| {
+        let builder = reception().personal_data(RootKeys::random());
+        let site = Site::one(&host, builder, Routes::new("Hotel")).await;
+        let node = &site.nodes[0];
+        for (room, cents) in [(7, 100), (8, 10), (9, 1)] {
+            node.send(Charge { room, cents }).await.expect("it is charged");
+        }
+        node.send(Note { room: 7, guest: "Ann".into(), bytes: 1 }).await.expect("it is noted");
+        host.advance(Duration::from_secs(5)).await;
+        node.send(MoveBill { from: 7, to: 8 }).principal("bo").await.expect("it is moved");
+        let events = site[0].json("/cluster/history/events?name=bill.moved").await;
+        let position = events["events"][0]["position"].as_str().expect("a position");
+        let path = format!("/cluster/incident?before={position}");
+        [site[0].get(&path).await.text, site[0].get(&format!("{path}&all=true")).await.text]
+    });
+    let command = || MoveBill { from: 7, to: 8 };
+    given_file(&all).when_sent_to(reception(), command()).then_as_recorded();
+
+    let other = || given_file(&all).when_sent_to(reception(), MoveBill { from: 8, to: 7 });
+    assert!(failure(|| other().then_as_recorded()).contains("room/7"));
+    assert!(failure(|| other().then_sends_nothing()).contains("after `when`"));
+
+    // Without `all`, the file has each stream that the command has written, and no other.
+    let past = given_file(&written);
+    assert!(past.state::<Room>(&7).is_some() && past.state::<Room>(&8).is_some());
+    let message = failure(|| past.when_sent_to(reception(), command()).then_as_recorded());
+    assert!(message.contains("--all-streams"), "{message}");
+}
+
+#[test]
+fn a_command_replays_its_outcome_without_a_node() {
+    let [before, upto] = catga_testkit::run(1, async |host| {
+        let site = Site::one(&host, hotel(Hotel::First), Routes::new("Hotel")).await;
+        site.nodes[0].send(Charge { room: 7, cents: 3 }).await.expect("it is charged");
+        let position = site.nodes[0].position();
+        let export = async |end: &str| {
+            site[0].get(&format!("/cluster/incident?stream=room/7&{end}={position}")).await.text
+        };
+        [export("before").await, export("position").await]
+    });
+    let replay = |file: &str, cents| given_file(file).when(&Hotel::First, Charge { room: 7, cents });
+    replay(&before, 3).then_as_recorded();
+    assert!(failure(|| replay(&before, 4).then_as_recorded()).contains(r#""cents":3"#));
+    assert!(failure(|| replay(&upto, 3).then_as_recorded()).contains("no recorded outcome"));
+}
