@@ -50,7 +50,8 @@ impl ExportStreams {
         let all = self.all_streams.then(|| "all=true".to_owned());
         let query = streams.chain(ends).chain(all).collect::<Vec<_>>().join("&");
         let check = if self.before.is_some() { ".then_as_recorded()" } else { "" };
-        export(&query, &self.into, &self.target, &format!(".when_sent_to(builder, command){check}")).await
+        export(&query, &self.into, &self.target, &format!(".when_sent_to(builder, command){check}"))
+            .await
     }
 }
 

@@ -392,6 +392,14 @@ pub enum Metric {
     Processor,
     /// The level of resident bytes of each node.
     Memory,
+    /// The calls of each query, and of each command without a `Tx`.
+    PlainCalls,
+    /// Those that ended in a fault, or were dropped.
+    PlainFaults,
+    /// The seconds that they took together.
+    PlainTime,
+    /// The same calls by duration, with the parts of `Latency`.
+    PlainLatency,
 }
 
 impl Metric {
@@ -405,6 +413,10 @@ impl Metric {
     pub fn is_of_messages(self) -> bool {
         use Metric::{Commands, Faults, Latency, Rejections, Reruns, Stage, Time};
         matches!(self, Commands | Rejections | Faults | Reruns | Time | Latency | Stage)
+            || matches!(
+                self,
+                Self::PlainCalls | Self::PlainFaults | Self::PlainTime | Self::PlainLatency
+            )
     }
 }
 

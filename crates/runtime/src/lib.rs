@@ -106,13 +106,13 @@ pub use node::health::Health;
 #[doc(hidden)]
 pub use node::history_types::HistoryTypes;
 #[doc(hidden)]
+pub use node::incidents::{Incidents, unrecorded};
+#[doc(hidden)]
 pub use node::inventory::{DeclaredEvent, DeclaredRequest, DeclaredSchedule, Inventory};
 pub use node::modules::ModuleStatus;
 #[doc(hidden)]
 pub use node::pass_records::{PassRecord, PassRecords};
 pub use node::pauses::{Pause, Pauses};
-#[doc(hidden)]
-pub use node::incidents::{Incidents, unrecorded};
 pub use node::performance::Performance;
 #[doc(hidden)]
 pub use node::questions::{Question, Questions, Responder};

@@ -1,9 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_vocabulary::{
-    Context, Message, MessageId, NewEvent, Offset, StreamEvent, Timestamp, Tx,
-};
+use catga_vocabulary::{Context, Message, MessageId, NewEvent, Offset, StreamEvent, Timestamp, Tx};
 
 use crate::past::PastEvents;
 use crate::value::{DecodePayload, Value};

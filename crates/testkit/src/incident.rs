@@ -8,8 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_runtime::{Builder, CallOptions, Incident, IncidentRun, Incidents, Memory, Node, payload_json, unrecorded};
-use catga_vocabulary::{Command, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service, Staged, Timestamp};
+use catga_runtime::{
+    Builder, CallOptions, Incident, IncidentRun, Incidents, Memory, Node, payload_json, unrecorded,
+};
+use catga_vocabulary::{
+    Command, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service, Staged,
+    Timestamp,
+};
 use serde_json::Value;
 
 use crate::encoded_event::reader;
@@ -95,7 +100,8 @@ impl Given {
             let given_upto = node.position();
             host.set_wall(self.now());
             let answer = node.send(command).context(self.context.clone()).await;
-            let events = events_after(&node, given_upto).await.map_err(|fault| fault.to_string())?;
+            let events =
+                events_after(&node, given_upto).await.map_err(|fault| fault.to_string())?;
             node.shutdown().await;
             Ok::<_, String>((answer, events))
         });
@@ -164,10 +170,13 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     #[track_caller]
     pub fn then_as_recorded(self) -> Self {
         let Some(outcome) = &self.given.outcome else {
-            panic!("there is no recorded outcome: export the incident with `--before`, and load it with `incident`")
+            panic!(
+                "there is no recorded outcome: export the incident with `--before`, and load it with `incident`"
+            )
         };
         let describe = |event: &NewEvent| describe_without_secrets(event, outcome.at);
-        let expected: Vec<_> = outcome.events.iter().map(|event| describe(&unrecorded(event))).collect();
+        let expected: Vec<_> =
+            outcome.events.iter().map(|event| describe(&unrecorded(event))).collect();
         let replayed: Vec<_> = self.events().iter().map(describe).collect();
         let (expected_answer, has_answer) = if outcome.is_rejection {
             ("a rejection", self.rejection().is_some())
@@ -236,7 +245,10 @@ fn take_ciphertexts(value: &mut Value, people: &mut BTreeSet<String>) {
 }
 
 /// The events of the program that `node` has recorded after `position`.
-pub(crate) async fn events_after(node: &Node, position: Position) -> Result<Vec<RecordedEvent>, Fault> {
+pub(crate) async fn events_after(
+    node: &Node,
+    position: Position,
+) -> Result<Vec<RecordedEvent>, Fault> {
     let mut reader = node.events().all_tenants().after(position);
     let mut events = Vec::new();
     loop {

@@ -202,7 +202,9 @@ impl<S: Service, C: Command> SagaTest<S, C> {
             let is_quiet = first_failure.is_some();
             let checked = end.and_then(|end| panics::caught(is_quiet, || check(&end)));
             let why = checked.err();
-            if first_failure.is_none() && let Some(why) = &why {
+            if first_failure.is_none()
+                && let Some(why) = &why
+            {
                 first_failure = Some(format!("saga `{}` fails {described}:\n  {why}", C::NAME));
             }
             match &mut self.report {

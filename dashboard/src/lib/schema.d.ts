@@ -586,7 +586,7 @@ export interface components {
          * @description What a series measures. A count is the increase within a point, and a level is the highest value in it.
          * @enum {string}
          */
-        CatgaMetric: "commands" | "rejections" | "faults" | "reruns" | "time" | "latency" | "stage" | "slow-syncs" | "lag" | "sagas" | "sends" | "dependency-calls" | "dependency-faults" | "dependency-waiting" | "import-calls" | "import-faults" | "import-postponed" | "import-lag" | "export-calls" | "export-faults" | "export-lag" | "requests" | "request-latency" | "processor" | "memory";
+        CatgaMetric: "commands" | "rejections" | "faults" | "reruns" | "time" | "latency" | "stage" | "slow-syncs" | "lag" | "sagas" | "sends" | "dependency-calls" | "dependency-faults" | "dependency-waiting" | "import-calls" | "import-faults" | "import-postponed" | "import-lag" | "export-calls" | "export-faults" | "export-lag" | "requests" | "request-latency" | "processor" | "memory" | "plain-calls" | "plain-faults" | "plain-time" | "plain-latency";
         /** @description A member that has not answered. */
         CatgaMissingNode: {
             /** @description Its name. */

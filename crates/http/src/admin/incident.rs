@@ -37,7 +37,10 @@ const EXPORT: BuiltIn = BuiltIn {
             "position",
             "The streams end with this position; by default with the latest",
         ),
-        QueryParam::text("before", "The streams end before this position. Adds its outcome, and the streams that it has written"),
+        QueryParam::text(
+            "before",
+            "The streams end before this position. Adds its outcome, and the streams that it has written",
+        ),
     ],
     answer: "The incident file, of at most 32 MiB. Only `catga-testkit` reads it",
     reply: Reply::Object,
@@ -79,7 +82,8 @@ impl Selection {
             (Some(command), Some(key), principal) => Some((command, key, principal)),
             (None, None, None) if names_streams || matches!(ends, [_, Some(_)]) => None,
             _ => {
-                let why = "give `command` and `key` of a saga, `before`, `all`, or at least one `stream`";
+                let why =
+                    "give `command` and `key` of a saga, `before`, `all`, or at least one `stream`";
                 return Err(Rejection::invalid("command", why));
             }
         };

@@ -29,6 +29,9 @@ impl Reading {
         for sample in samples(text) {
             let (metric, subject) = match sample.name {
                 "command_duration_seconds_bucket" => (Metric::Latency, sample.label("message")),
+                "plain_call_duration_seconds_bucket" => {
+                    (Metric::PlainLatency, sample.label("message"))
+                }
                 "http_request_duration_seconds_bucket" => {
                     (Metric::RequestLatency, route(&sample).into())
                 }
@@ -64,6 +67,9 @@ impl Reading {
             "command_reruns_total" => add(Metric::Reruns, "message", ""),
             "command_duration_seconds_sum" => add(Metric::Time, "message", ""),
             "command_stage_seconds_total" => add(Metric::Stage, "message", "stage"),
+            "plain_call_duration_seconds_count" => add(Metric::PlainCalls, "message", ""),
+            "plain_call_duration_seconds_sum" => add(Metric::PlainTime, "message", ""),
+            "plain_call_faults_total" => add(Metric::PlainFaults, "message", ""),
             "outside_attempts_total" | "outside_rejected_total" => {
                 add(Metric::DependencyCalls, "name", "");
                 if outcome() != "ok" {

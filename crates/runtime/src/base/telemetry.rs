@@ -13,6 +13,8 @@
 //! - [`recorder`] holds the data of `slow_commands` and `hot_streams`, and switches their recording on.
 //! - [`slow_commands`] lists the last slow and the last failed commands.
 //! - [`hot_streams`] finds the streams on which commands conflict and wait the most.
+//! - [`plain_call`] adds the commands without a `Tx` to those lists.
+//! - [`plain_meter`] counts and times all handlers without a `Tx`.
 //! - [`profiler`] times each poll of the program's code, on request.
 
 mod command_observer;
@@ -20,6 +22,7 @@ mod finished;
 mod hot_streams;
 mod metrics;
 mod plain_call;
+mod plain_meter;
 mod profiler;
 mod recorder;
 mod slow_commands;

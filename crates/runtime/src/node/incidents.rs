@@ -53,7 +53,8 @@ impl Incidents<'_> {
                 commands.releases.catalog.admit_encoded(event);
             }
             let hashes = PayloadHashes::default();
-            let mut call = commands.admission.admit("an incident", &[], hashes, &NO_CONTEXT).await?;
+            let mut call =
+                commands.admission.admit("an incident", &[], hashes, &NO_CONTEXT).await?;
             call.at = meta.at;
             let writes = Writes { events, ..Writes::default() };
             commands.committer.append_writes(&mut call, writes, &context).await?;
@@ -67,7 +68,8 @@ impl Incidents<'_> {
     /// When an effect is not recorded.
     pub async fn mark_erased(self, people: &BTreeSet<String>) -> Result<(), Fault> {
         for id in people {
-            let writes = Writes { records: vec![key_record(id, Bytes::new())], ..Writes::default() };
+            let writes =
+                Writes { records: vec![key_record(id, Bytes::new())], ..Writes::default() };
             self.0.0.commands.request_writes(writes).await?;
         }
         Ok(())

@@ -18,28 +18,36 @@ use crate::base::telemetry::{
 
 /// The slow commands, the hot streams and the profiler of one node.
 #[derive(Clone, Copy, Debug)]
-pub struct Performance<'n>(&'n Arc<NodeContext>);
+pub struct Performance<'n>(&'n Node);
 
 impl<'n> Performance<'n> {
     /// The measurements of `node`.
     pub fn of(node: &'n Node) -> Self {
-        Self(&node.0.context)
+        Self(node)
     }
 
-    /// Makes the node record slow and failed commands, and hot streams. Before this call, it records none of them.
+    fn context(self) -> &'n Arc<NodeContext> {
+        &self.0.0.context
+    }
+
+    /// Makes the node record slow and failed commands, hot streams, and the times of handlers without a `Tx`. Before
+    /// this call, it records none of them.
     pub fn start_recording(self) {
-        self.0.recorder.start(self.0.host.now());
-        self.0.supervisor.profiler.list_commands_on(self.0);
+        let context = self.context();
+        let profiler = &context.supervisor.profiler;
+        context.recorder.start(context.host.now());
+        profiler.list_commands_on(context);
+        self.0.register_metrics(|registry| profiler.plain_metrics.start(&context.host, registry));
     }
 
     /// True if the node measures how long each stage of a command takes. That needs `telemetry::start()`.
     pub fn has_stages(self) -> bool {
-        self.0.tracer.is_some()
+        self.context().tracer.is_some()
     }
 
     /// A command that takes at least this long counts as slow.
     pub fn slow_threshold(self) -> Duration {
-        SlowCommands::threshold(self.0.tracer.as_deref())
+        SlowCommands::threshold(self.context().tracer.as_deref())
     }
 
     /// Returns two lists of up to `most` entries each: the latest slow commands, and the latest failed commands. If
@@ -47,7 +55,7 @@ impl<'n> Performance<'n> {
     ///
     /// The texts of their errors are decrypted for an operator, so they must not be stored or logged.
     pub fn slow_and_failed(self, message: Option<&str>, most: usize) -> [NotedCommands; 2] {
-        SlowCommands::read(self.0, message, most)
+        SlowCommands::read(self.context(), message, most)
     }
 
     /// Converts the `text` of an error to the form that may be stored: shortened, and encrypted if the node has root
@@ -56,14 +64,14 @@ impl<'n> Performance<'n> {
     /// `since` is the offset up to which the journal was applied when the failed call began. If a person is erased
     /// after that offset, the text is no longer shown, since it may quote that person's data.
     pub fn kept_error(self, since: Offset, text: &str) -> String {
-        let texts = &self.0.error_texts;
+        let texts = &self.context().error_texts;
         let cleaned = texts.clean(texts.watch_since(since), text);
         shortened(&cleaned)
     }
 
     /// Decrypts a text from [`kept_error`](Self::kept_error) for an operator. The result must not be stored or logged.
     pub fn shown_error(self, mut text: String) -> String {
-        self.0.error_texts.show(&mut text);
+        self.context().error_texts.show(&mut text);
         text
     }
 
@@ -76,23 +84,23 @@ impl<'n> Performance<'n> {
     /// The period that the counts of [`hot_streams`](Self::hot_streams) cover: about a minute, or less if recording has
     /// just begun.
     pub fn covered(self) -> Duration {
-        self.0.recorder.covered(self.0.host.now())
+        self.context().recorder.covered(self.context().host.now())
     }
 
     /// Returns the contention of all streams together in the last minute, and a list of the hottest streams with up to
     /// `most` entries. The erasure of a person restarts the counts.
     pub fn hot_streams(self, most: usize) -> (Contention, Vec<HotStream>) {
-        HotStreams::read(self.0, most)
+        HotStreams::read(self.context(), most)
     }
 
     /// Starts the profile `id`, which times the calls that begin within the next `length`. Returns false if a profile
     /// with another id is running.
     pub fn start_profile(self, id: u64, length: Duration) -> bool {
-        self.0.supervisor.profiler.start(&self.0.host, id, length)
+        self.context().supervisor.profiler.start(&self.context().host, id, length)
     }
 
     /// The running or the last profile.
     pub fn profile(self) -> Option<NodeProfile> {
-        self.0.supervisor.profiler.last()
+        self.context().supervisor.profiler.last()
     }
 }

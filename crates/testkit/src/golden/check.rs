@@ -225,7 +225,10 @@ fn add_missing(
         .iter()
         .flat_map(|index| fields_of(payloads[*index].0))
         .find(|it| !known.contains(it));
-    if ty.part == Part::Message && !is_new && let Some(field) = added {
+    if ty.part == Part::Message
+        && !is_new
+        && let Some(field) = added
+    {
         return Some(format!(
             "{what} has the new field `{}`, which an older callee would ignore: raise the version to {} and keep the \
              former shape as a past schema. If only the sample is new, delete {path}",

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_runtime::{Builder, LetterKind, Limits, Node, SagaHandle, SagaSummary, StepState, unrecorded};
+use catga_runtime::{
+    Builder, LetterKind, Limits, Node, SagaHandle, SagaSummary, StepState, unrecorded,
+};
 use catga_vocabulary::{Context, CurrentCall, Fault, NewEvent, Position, RecordedEvent};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -14,7 +14,9 @@
 
   let { handler, seconds, isImported }: Props = $props();
   const subject = $derived(handler.name);
-  const select = ['commands:subject', 'time:subject'];
+  const select = ['commands', 'time', 'plain-calls', 'plain-time'].map(
+    (metric) => `${metric}:subject`,
+  );
   const series = poll(
     () =>
       get<Schemas['CatgaSeries']>('/cluster/series', {

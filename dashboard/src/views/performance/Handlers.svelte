@@ -59,7 +59,7 @@
       <Table label={t('performance.handlers')}>
         <thead>
           <tr>
-            <th>{t('performance.command')}</th>
+            <th>{t('performance.handlers.message')}</th>
             <th>{t('performance.totalTime')}</th>
             {#each ['rate', 'mean', 'p99', 'reruns', 'faults'] as const as column (column)}
               <th class="num">{t(`performance.${column}`)}</th>
@@ -82,7 +82,7 @@
                 >
                   <Text value={name} />
                 </a>
-                {#if kind === 'saga' || kind === 'import'}<Badge>
+                {#if kind === 'saga' || kind === 'import' || kind === 'plain'}<Badge>
                     {t(`catalog.handler.${kind}`)}
                   </Badge>{/if}
               </th>

@@ -18,9 +18,17 @@ export const STAGES = [
   'show',
 ];
 
-export const SELECT = ['commands', 'time', 'faults', 'reruns']
+export const SELECT = [
+  'commands',
+  'time',
+  'faults',
+  'reruns',
+  'plain-calls',
+  'plain-time',
+  'plain-faults',
+]
   .map((metric) => `${metric}:subject`)
-  .concat('latency:subject:part', 'stage:subject:part');
+  .concat('latency:subject:part', 'plain-latency:subject:part', 'stage:subject:part');
 
 export interface Stage {
   name: string;
@@ -50,9 +58,9 @@ export interface Handler {
 export function handlersOf(series: Series): Handler[] {
   const last = series.seconds.length - 1;
   const names = series.series
-    .filter((line) => line.metric === 'commands')
+    .filter((line) => line.metric === 'commands' || line.metric === 'plain-calls')
     .map((line) => line.subject ?? '');
-  const handlers = names.flatMap((name) => {
+  const handlers = [...new Set(names)].flatMap((name) => {
     const now = figuresOf(series, name, last);
     return now ? [{ name, now, before: figuresOf(series, name, last - 1) }] : [];
   });
@@ -63,11 +71,11 @@ export function figuresOf(series: Series, name: string, point: number): Figures 
   const lines = series.series.filter((line) => line.subject === name);
   const value = (metric: string, part: string | null = null) =>
     lines.find((line) => line.metric === metric && line.part === part)?.values[point] ?? 0;
-  const [commands, seconds, totalMs] = [
-    value('commands'),
-    series.seconds[point],
-    value('time') * 1000,
-  ];
+  // A query, or a command without a transaction, has metrics of its own.
+  const prefix = value('plain-calls') ? 'plain-' : '';
+  const commands = value('plain-calls') || value('commands');
+  const seconds = series.seconds[point];
+  const totalMs = value(`${prefix}time`) * 1000;
   if (!commands || !seconds) return undefined;
   const stages = STAGES.map((name) => ({ name, ms: (value('stage', name) * 1000) / commands }));
   const meanMs = totalMs / commands;
@@ -76,7 +84,7 @@ export function figuresOf(series: Series, name: string, point: number): Figures 
   if (forward)
     forward.ms = Math.min(forward.ms, meanMs - sum(stages.map((it) => it.ms)) + forward.ms);
   const p99 = percentile(
-    Array.from({ length: 20 }, (_, bucket) => value('latency', String(bucket))),
+    Array.from({ length: 20 }, (_, bucket) => value(`${prefix}latency`, String(bucket))),
     0.99,
   );
   return {
@@ -85,7 +93,7 @@ export function figuresOf(series: Series, name: string, point: number): Figures 
     totalMs,
     meanMs,
     p99Ms: p99 == null ? undefined : p99 * 1000,
-    faults: value('faults'),
+    faults: value(`${prefix}faults`),
     reruns: value('reruns'),
     stages: stages.filter((it) => it.ms > 0),
   };

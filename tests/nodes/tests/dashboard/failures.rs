@@ -128,3 +128,32 @@ fn commands_without_a_tx_are_listed_if_they_are_slow_fail_or_hang() {
         assert_eq!(faults, json!([["deadline-in-doubt"], ["internal"], ["internal"]]));
     });
 }
+
+#[test]
+fn queries_and_commands_without_a_tx_have_their_total_time() {
+    run(1, async |host| {
+        let site = Site::one(&host, desk(&host), routes()).await;
+        let node = &site.nodes[0];
+        host.sleep(Duration::from_secs(20)).await;
+        node.send(Mail { takes_ms: 3000, fails: false }).await.expect("it is done");
+        let hanging = node.send(Mail { takes_ms: 60_000, fails: false });
+        hanging.deadline(Duration::from_secs(2)).await.expect_err("it is dropped");
+        node.ask(Count {}).await.expect_err("it fails");
+        host.sleep(Duration::from_secs(30)).await;
+
+        for (message, metric, expected) in [
+            ("desk.mail", "plain-calls", 2.0),
+            ("desk.mail", "plain-faults", 1.0),
+            ("desk.mail", "plain-time", 5.0),
+            ("desk.mail", "plain-latency", 2.0),
+            ("desk.count", "plain-calls", 1.0),
+            ("desk.count", "plain-faults", 1.0),
+        ] {
+            let path =
+                format!("/cluster/series?seconds=300&points=1&select={metric}&subject={message}");
+            let series = site[0].json(&path).await;
+            let total = series["series"][0]["values"][0].as_f64().unwrap_or_default();
+            assert!((total - expected).abs() < 0.1, "{metric} of {message}: {series}");
+        }
+    });
+}

@@ -17,6 +17,7 @@ use std::time::Duration;
 use catga_host::Host;
 use parking_lot::Mutex;
 
+use super::plain_meter::PlainMetrics;
 use crate::base::context::NodeContext;
 
 /// The flag that a profile may be running. No timer ends a profile: the first call after the end clears this flag.
@@ -76,6 +77,8 @@ pub(crate) struct Profiler {
     /// The node that lists the slow commands. A handler without a `Tx` is registered before its node exists, and
     /// reaches the node only through the profiler.
     listing_node: OnceLock<Weak<NodeContext>>,
+    /// The metrics of the handlers without a `Tx`, which are here for the same reason.
+    pub(crate) plain_metrics: PlainMetrics,
     /// The running profile, or the last one.
     last: Mutex<Option<Recording>>,
 }

@@ -117,7 +117,8 @@ fn a_command_replays_its_outcome_without_a_node() {
         };
         [export("before").await, export("position").await]
     });
-    let replay = |file: &str, cents| given_file(file).when(&Hotel::First, Charge { room: 7, cents });
+    let replay =
+        |file: &str, cents| given_file(file).when(&Hotel::First, Charge { room: 7, cents });
     replay(&before, 3).then_as_recorded();
     assert!(failure(|| replay(&before, 4).then_as_recorded()).contains(r#""cents":3"#));
     assert!(failure(|| replay(&upto, 3).then_as_recorded()).contains("no recorded outcome"));

@@ -113,15 +113,18 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             return;
         }
 
-        let handler = PlainDispatch::new(self.service.clone(), self.all_layers.clone());
         let profiler = self.assembly.profiler.clone();
+        let layers = Stack::new(profiler.plain_metrics.meter(M::NAME), self.all_layers.clone());
+        let handler = PlainDispatch::new(self.service.clone(), Arc::new(layers));
         self.assembly.registry.insert::<M>(TimedDispatch { handler, profiler });
 
         // A work item can also run a command, but must skip the edge layers. So add a second dispatch without them to
         // the catalog, where items look up their handlers. The condition is constant, so that this code is not
         // generated for queries.
         if const { is_command::<M>() } {
-            let handler = PlainDispatch::new(self.service.clone(), self.handler_layers.clone());
+            let meter = self.assembly.profiler.plain_metrics.meter(M::NAME);
+            let layers = Stack::new(meter, self.handler_layers.clone());
+            let handler = PlainDispatch::new(self.service.clone(), Arc::new(layers));
             let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
             refuse_alike_variants::<M>(&mut self.assembly.wiring.faults);
             let handler = WithCurrentViews::<M> {
