@@ -1,4 +1,3 @@
-use std::fmt;
 use std::sync::Arc;
 
 use axum::extract::Request;
@@ -25,11 +24,7 @@ impl PrincipalReader {
     }
 }
 
-impl fmt::Debug for PrincipalReader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PrincipalReader")
-    }
-}
+catga_host::debug_fields!(PrincipalReader { .. });
 
 /// Keeps the responses of axum routes to a principal out of shared caches.
 pub(crate) async fn private_for_principals(

@@ -208,26 +208,27 @@ impl Operation {
         let of_path = path_faults(path);
         let is_path_valid = of_path.is_empty();
         faults.extend(of_path);
-        let why = self.key_retention.and_then(|time| match self.answer_path {
+        let mut add = |why: &str| faults.push(format!("{method} {path}: {why}"));
+        let of_retention = self.key_retention.and_then(|time| match self.answer_path {
             Some(_) => Some("the key of a saga never expires; remove `remembered`".to_owned()),
             None => check_key_retention(time).err(),
         });
-        faults.extend(why.map(|why| format!("{method} {path}: {why}")));
-        faults.extend(self.version_fault().map(|why| format!("{method} {path}: {why}")));
-        let why = self.job.as_ref().and_then(|job| job.fault(&self.path_params()));
-        faults.extend(why.map(|why| format!("{method} {path}: {why}")));
+        let of_job = self.job.as_ref().and_then(|job| job.fault(&self.path_params()));
+        for why in [of_retention, self.version_fault(), of_job].iter().flatten() {
+            add(why);
+        }
         if self.answer_path.is_some() && self.policy.new_token_field().is_some() {
-            faults.push(format!(
-                "{method} {path}: a saga would store the token of `.sets_cookie(…)`; handle `{message}` with a `Tx`"
+            add(&format!(
+                "a saga would store the token of `.sets_cookie(…)`; handle `{message}` with a `Tx`"
             ));
         }
         if self.is_live && self.has_body {
-            faults.push(format!("{method} {path}: a live query needs `get`; remove `.live()`"));
+            add("a live query needs `get`; remove `.live()`");
         }
         let root = self.schema.resolved(&self.schema.root);
         if self.ignores_unknown_fields && root["additionalProperties"] == false {
-            faults.push(format!(
-                "{method} {path}: `.ignore_unknown_fields()` contradicts `#[serde(deny_unknown_fields)]` of \
+            add(&format!(
+                "`.ignore_unknown_fields()` contradicts `#[serde(deny_unknown_fields)]` of \
                  `{message}`; remove one"
             ));
         }
@@ -237,8 +238,8 @@ impl Operation {
         for name in self.path_params() {
             if !self.fields.takes(name) {
                 let fields: Vec<_> = self.fields.by_name.keys().map(String::as_str).collect();
-                faults.push(format!(
-                    "{method} {path}: `{message}` has no field `{name}`; its fields are {}",
+                add(&format!(
+                    "`{message}` has no field `{name}`; its fields are {}",
                     fields.join(", ")
                 ));
             }

@@ -21,7 +21,7 @@ use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
 use crate::admin::who_am_i::About;
 use crate::admin::{cluster_status, health};
-use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded, within_slots};
+use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, Policy, guarded, within_slots};
 use crate::auth::layer_probe::LayerProbe;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::auth::principal::private_for_principals;
@@ -185,6 +185,11 @@ impl Routes {
             served.map(|operation| (&operation.method, operation.path)).collect();
         served.extend(self.exports.map(|_| (&Method::POST, exports::PATH)));
         path_conflicts(&served, self.paths())
+    }
+
+    pub(super) fn policies(&self) -> impl Iterator<Item = &Policy> {
+        let of_messages = self.routes.iter().map(|route| &route.operation.policy);
+        of_messages.chain(self.events.iter().map(|events| &events.policy))
     }
 
     /// The routes of messages and events.

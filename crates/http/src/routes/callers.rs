@@ -35,9 +35,7 @@ pub(super) fn grant_claims_fault(
     routes: &Routes,
     operator_grant: Option<&String>,
 ) -> Option<String> {
-    let of_messages = routes.routes.iter().map(|route| &route.operation.policy);
-    let policies = of_messages.chain(routes.events.iter().map(|events| &events.policy));
-    let of_routes = policies.flat_map(|policy| &policy.grants).chain(operator_grant);
+    let of_routes = routes.policies().flat_map(|policy| &policy.grants).chain(operator_grant);
     let of_exports = routes.exports.map(|_| APPLICATION_GRANT);
     let grant = of_routes.map(String::as_str).chain(of_exports).next()?;
     callers::lacks_grant_claims(&routes.access.callers).then(|| {

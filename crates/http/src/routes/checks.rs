@@ -144,11 +144,8 @@ fn remedy_for_guests(operation: &Operation, field: Option<&str>) -> Option<Strin
 
 /// Adds an error if the routes name tenants and the node has none, or if they limit tenants that no caller has.
 pub(super) fn tenant_faults(routes: &Routes, access: &Access, faults: &mut Vec<String>) {
-    let of_messages = routes.routes.iter().map(|route| &route.operation.policy);
-    let of_events = routes.events.iter().map(|events| &events.policy);
-    let policies: Vec<_> = of_messages.chain(of_events).collect();
     let has_rate = access.rates.of_all_routes.limits_tenants()
-        || policies.iter().any(|policy| policy.rate_per_tenant.is_some());
+        || routes.policies().any(|policy| policy.rate_per_tenant.is_some());
     let tenants = access.tenants_of_callers();
     if has_rate && access.callers.is_some() && tenants == Tenants::Never {
         faults
@@ -162,7 +159,7 @@ pub(super) fn tenant_faults(routes: &Routes, access: &Access, faults: &mut Vec<S
         "the callers have tenants"
     } else if !routes.tenant_fields.is_empty() {
         "the routes have `tenant_field`"
-    } else if policies.iter().any(|policy| policy.fields.tenant.is_some()) {
+    } else if routes.policies().any(|policy| policy.fields.tenant.is_some()) {
         "a route has `.tenant_is(…)`"
     } else if has_rate {
         "the routes have `rate_per_tenant`"

@@ -5,7 +5,6 @@
 //! each place.
 
 mod choices;
-mod fit;
 mod linker;
 mod map_keys;
 mod probe;

@@ -15,6 +15,7 @@ use crate::request::call_headers::CallHeaders;
 use crate::request::preconditions;
 use crate::routes::Assembly;
 
+#[derive(Clone)]
 pub(super) struct Admitter {
     node: Node,
     pub(super) guard: Arc<Guard>,
@@ -43,12 +44,10 @@ impl Admitter {
     pub(super) fn for_answers(&self, operation: &Operation) -> Self {
         let guard = Guard::of_route(&self.guard.access, operation.message, &operation.policy);
         Self {
-            node: self.node.clone(),
             guard: Arc::new(guard),
-            principal: self.principal.clone(),
-            admits_guests: self.admits_guests,
             refuses_preconditions: false,
             starts_saga: false,
+            ..self.clone()
         }
     }
 
