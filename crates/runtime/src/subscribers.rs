@@ -67,7 +67,7 @@ use catga_vocabulary::Offset;
 
 pub(crate) use self::bridges::inbox::subscriber::is_settled;
 pub(crate) use self::cursors::durable_offset::{
-    oldest_dead_letter, ownerless_cursors, streams_with_dead_letters,
+    delivered_upto, oldest_dead_letter, ownerless_cursors, streams_with_dead_letters,
 };
 pub use self::cursors::reader::{Delivered, EventReader};
 pub(crate) use self::dead_letters::admin::SubscriberAdmin;

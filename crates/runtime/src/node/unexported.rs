@@ -106,7 +106,7 @@ async fn count_subscribers(
     tally: &mut Tally,
 ) -> Result<(), Fault> {
     for subscription in node.0.subscriptions.all() {
-        let due = subscription.due_events(journal, SCANNED_MAX).await?;
+        let due = undelivered::due_events(subscription, journal, SCANNED_MAX).await?;
         tally.add(&Kind::UNDELIVERED, due.count, due.subscriber);
         if due.is_partial {
             tally.mark_partial(&Kind::UNDELIVERED);

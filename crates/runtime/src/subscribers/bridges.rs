@@ -23,7 +23,7 @@ use catga_host::{Host, timeout};
 
 pub use self::inbox::Inbox;
 pub(crate) use self::inbox::intake::InboxTarget;
-pub(crate) use self::inbox::offsets_ahead::TakenTopic;
+pub(crate) use self::inbox::offsets_ahead::{TakenTopic, offsets_ahead};
 pub(crate) use self::inbox::table_intake::TableIntake;
 pub(crate) use self::monitor::BridgeMonitor;
 pub use self::outbox::Outbox;

@@ -391,6 +391,11 @@ impl Subscription {
         let mut cursors = self.node_cursors().iter();
         cursors.find(|cursor| Some(cursor.key.subscriber) == past_name).or(self.own_node_cursor())
     }
+
+    /// The types that the subscriber takes in this release, and those that wait for another release.
+    pub(crate) fn events_of_all_releases(&self) -> &'static [&'static str] {
+        self.all_events.get().map_or(self.events, |all| *all.names.lock())
+    }
 }
 
 impl fmt::Debug for Subscription {

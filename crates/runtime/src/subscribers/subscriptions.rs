@@ -221,7 +221,7 @@ impl Subscriptions {
         for subscription in &self.all {
             let SubscriptionTarget::Inbox(target) = &subscription.target else { continue };
             let Some(watch) = &target.database else { continue };
-            target.inbox.check_database(commands).await?;
+            target.check_database(commands).await?;
             watches.push(watch.clone());
 
             let subscription = subscription.clone();

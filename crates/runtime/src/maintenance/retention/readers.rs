@@ -17,7 +17,7 @@ use crate::maintenance::database_checkpoint::ViewCoverage;
 use crate::read_models::known_views;
 use crate::read_models::projections::Projector;
 use crate::read_models::tables::TableState;
-use crate::subscribers::{Subscription, ownerless_cursors};
+use crate::subscribers::{Subscription, delivered_upto, ownerless_cursors};
 
 /// The projections, tables and subscribers of this node.
 pub(crate) struct Readers {
@@ -74,7 +74,7 @@ impl Readers {
             }
         }
         for subscription in &self.subscriptions {
-            let upto = subscription.delivered_upto(needed, &**journal).await?;
+            let upto = delivered_upto(subscription, needed, &**journal).await?;
             if !Failpoint::ForgetsBeforeSubscribers.is_active() {
                 progress.add_reader("subscriber", subscription.name(), upto);
             }

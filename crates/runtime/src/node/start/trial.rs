@@ -11,6 +11,7 @@ use crate::maintenance::rehearsal::rehearse;
 use crate::node::history_types::HistoryTypes;
 use crate::read_models::known_views::check_new;
 use crate::read_models::tables;
+use crate::subscribers::renames::awaited_events::foresee_pause;
 use crate::{Rehearsal, StartFault};
 
 /// What the start of a node would meet on some data.
@@ -73,7 +74,7 @@ impl Starting {
         let foreign = declarations.foreign_commands(&stored);
         trial.jobs = Box::pin(rehearse(catalog, &*journal, &foreign)).await?;
         for subscription in self.assembly.subscriptions.all() {
-            let pause = Box::pin(subscription.foresee_pause(&*journal)).await?;
+            let pause = Box::pin(foresee_pause(subscription, &*journal)).await?;
             trial.jobs.add_result("subscriber", subscription.name(), pause.map_or(Ok(()), Err));
         }
         Ok(())

@@ -20,64 +20,62 @@ struct NamedCursor {
     stored: StoredCursor,
 }
 
-impl Subscription {
-    /// The offset up to which this subscriber is done with all events, even after a restart or a failover.
-    ///
-    /// The result may lie beyond the stored cursor, if the events in between are not for this subscriber. `needed` is
-    /// the offset up to which retention wants to forget events. The search for the subscriber's next event may stop
-    /// there.
-    pub(crate) async fn delivered_upto(
-        &self,
-        needed: Offset,
-        journal: &dyn Journal,
-    ) -> Result<Offset, Fault> {
-        let mut cursors = Vec::new();
-        for name in self.cursor_names() {
-            if let Some(stored) = self.stored_cursor(name, needed, journal).await? {
-                cursors.push(NamedCursor { name, stored });
-            }
+/// The offset up to which `subscription` is done with all events, even after a restart or a failover.
+///
+/// The result may lie beyond the stored cursor, if the events in between are not for that subscriber. `needed` is
+/// the offset up to which retention wants to forget events. The search for the subscriber's next event may stop
+/// there.
+pub(crate) async fn delivered_upto(
+    subscription: &Subscription,
+    needed: Offset,
+    journal: &dyn Journal,
+) -> Result<Offset, Fault> {
+    let mut cursors = Vec::new();
+    for name in subscription.cursor_names() {
+        if let Some(stored) = stored_cursor(subscription, name, needed, journal).await? {
+            cursors.push(NamedCursor { name, stored });
         }
-        let cursor_of = |name| {
-            let named = cursors.iter().find(|named| named.name == name)?;
-            Some(&named.stored)
-        };
-        let Some(own) = cursor_of(self.name) else { return Ok(Offset::ZERO) };
+    }
+    let cursor_of = |name| {
+        let named = cursors.iter().find(|named| named.name == name)?;
+        Some(&named.stored)
+    };
+    let Some(own) = cursor_of(subscription.name) else { return Ok(Offset::ZERO) };
 
-        let is_processed = |event: &RecordedEvent| {
-            let position = EventPosition::of(event);
-            // If the method that handles this event has a `past_name` with a cursor, use that cursor.
-            let StoredCursor { cursor, coverage, .. } =
-                self.past_name_of(event).and_then(cursor_of).unwrap_or(own);
-            // `coverage.ahead` has the ranges beyond the cursor that are already processed, so their events count too.
-            // The stored cursor passes such a range only with the next event, which may never come.
-            cursor.is_past(position) || coverage.ahead.iter().any(|range| range.contains(position))
-        };
-        let earliest = cursors.iter().map(|named| named.stored.cursor.upto).min();
-        let stored = earliest.unwrap_or_default();
-        let filter = Filter::Names(self.events_of_all_releases());
-        read_upto(journal, stored, needed, &filter, &is_processed).await
+    let is_processed = |event: &RecordedEvent| {
+        let position = EventPosition::of(event);
+        // If the method that handles this event has a `past_name` with a cursor, use that cursor.
+        let StoredCursor { cursor, coverage, .. } =
+            subscription.past_name_of(event).and_then(cursor_of).unwrap_or(own);
+        // `coverage.ahead` has the ranges beyond the cursor that are already processed, so their events count too.
+        // The stored cursor passes such a range only with the next event, which may never come.
+        cursor.is_past(position) || coverage.ahead.iter().any(|range| range.contains(position))
+    };
+    let earliest = cursors.iter().map(|named| named.stored.cursor.upto).min();
+    let stored = earliest.unwrap_or_default();
+    let filter = Filter::Names(subscription.events_of_all_releases());
+    read_upto(journal, stored, needed, &filter, &is_processed).await
+}
+
+/// The cursor under `name` at which the subscriber would continue; `None` if it is missing or unusable.
+async fn stored_cursor(
+    subscription: &Subscription,
+    name: &str,
+    needed: Offset,
+    journal: &dyn Journal,
+) -> Result<Option<StoredCursor>, Fault> {
+    if subscription.is_cluster_wide() {
+        let keys = RecordKeys::of(name);
+        let record = journal.record(&keys.cursor).await?;
+        return Ok(record.and_then(|record| keys.decode_cursor(&record.value).ok()));
     }
 
-    /// The cursor under `name` at which the subscriber would continue; `None` if it is missing or unusable.
-    async fn stored_cursor(
-        &self,
-        name: &str,
-        needed: Offset,
-        journal: &dyn Journal,
-    ) -> Result<Option<StoredCursor>, Fault> {
-        if self.is_cluster_wide() {
-            let keys = RecordKeys::of(name);
-            let record = journal.record(&keys.cursor).await?;
-            return Ok(record.and_then(|record| keys.decode_cursor(&record.value).ok()));
-        }
-
-        let cursor = match self.node_cursor_of(Some(name)) {
-            Some(file) => file.synced(needed).await,
-            // This node stores no cursors, so only the cursor in memory can hold events back.
-            None => Some(Cursor::at(self.status.lock().cursor)),
-        };
-        Ok(cursor.map(|cursor| StoredCursor { cursor, ..StoredCursor::default() }))
-    }
+    let cursor = match subscription.node_cursor_of(Some(name)) {
+        Some(file) => file.synced(needed).await,
+        // This node stores no cursors, so only the cursor in memory can hold events back.
+        None => Some(Cursor::at(subscription.status.lock().cursor)),
+    };
+    Ok(cursor.map(|cursor| StoredCursor { cursor, ..StoredCursor::default() }))
 }
 
 /// The name and the cursor of each *ownerless* subscriber: one that has a cursor in the journal, but that no node seems

@@ -17,42 +17,43 @@ pub(crate) struct DueEvents {
     pub(crate) is_partial: bool,
 }
 
-impl Subscription {
-    /// Counts the events that this subscriber takes and has not attempted, among about `scanned_max` events. For
-    /// `each = "node"`, these are the events of this node.
-    pub(crate) async fn due_events(
-        &self,
-        journal: &dyn Journal,
-        scanned_max: usize,
-    ) -> Result<DueEvents, Fault> {
-        let mut due = DueEvents { subscriber: self.name, count: 0, is_partial: false };
-        if self.events.is_empty() {
-            return Ok(due);
-        }
-
-        let recorded =
-            if self.is_cluster_wide() { read_progress(journal, self.name).await? } else { None };
-        let progress =
-            recorded.map_or_else(|| progress_from_status(self), |recorded| recorded.progress);
-        let takes_imported = self.takes_imported_events();
-        let is_due = |event: &&RecordedEvent| {
-            progress.is_due(EventPosition::of(event)) && (takes_imported || !event.is_imported())
-        };
-
-        let head = journal.applied().get();
-        let filter = Filter::Names(self.events);
-        let mut after = progress.cursor.upto;
-        let mut scanned = 0;
-        while after < head && scanned < scanned_max {
-            let page = journal.page(after, &filter, PAGE).await?;
-            due.count += page.events.iter().filter(is_due).count() as u64;
-            scanned += page.events.len();
-            after = page.upto;
-            yield_now().await;
-        }
-        due.is_partial = after < head;
-        Ok(due)
+/// Counts the events that `subscription` takes and has not attempted, among about `scanned_max` events. For
+/// `each = "node"`, these are the events of this node.
+pub(crate) async fn due_events(
+    subscription: &Subscription,
+    journal: &dyn Journal,
+    scanned_max: usize,
+) -> Result<DueEvents, Fault> {
+    let mut due = DueEvents { subscriber: subscription.name, count: 0, is_partial: false };
+    if subscription.events.is_empty() {
+        return Ok(due);
     }
+
+    let recorded = if subscription.is_cluster_wide() {
+        read_progress(journal, subscription.name).await?
+    } else {
+        None
+    };
+    let progress =
+        recorded.map_or_else(|| progress_from_status(subscription), |recorded| recorded.progress);
+    let takes_imported = subscription.takes_imported_events();
+    let is_due = |event: &&RecordedEvent| {
+        progress.is_due(EventPosition::of(event)) && (takes_imported || !event.is_imported())
+    };
+
+    let head = journal.applied().get();
+    let filter = Filter::Names(subscription.events);
+    let mut after = progress.cursor.upto;
+    let mut scanned = 0;
+    while after < head && scanned < scanned_max {
+        let page = journal.page(after, &filter, PAGE).await?;
+        due.count += page.events.iter().filter(is_due).count() as u64;
+        scanned += page.events.len();
+        after = page.upto;
+        yield_now().await;
+    }
+    due.is_partial = after < head;
+    Ok(due)
 }
 
 /// Counts the events of `subscriber` that are being retried, are dead letters, or wait behind one of those.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use catga_journal::{Filter, Journal};
 use catga_vocabulary::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 
+use super::overflow::moves::recall;
 use super::queue::FailedEvent;
 use crate::base::dead_letter::{DeadLetterRequest, own_event};
 use crate::command::commit::Writes;
@@ -125,7 +126,7 @@ impl OwnershipEpoch<'_> {
         if *request.name == *RETRY && retried >= RETRIED_MAX {
             return Ok(false);
         }
-        self.recall(position).await.map(|()| true)
+        recall(&mut self.recorder, position).await.map(|()| true)
     }
 
     /// Carries out one request. The same effect records that it is handled, so no later owner repeats it.

@@ -56,8 +56,10 @@ use crate::subscribers::bridges::outbox::publishing::Publishing;
 use crate::subscribers::cursors::cursor::ProcessedRange;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
+use crate::subscribers::dead_letters::overflow::moves::make_room;
 use crate::subscribers::dead_letters::queue::FailedEvent;
 use crate::subscribers::dead_letters::retries::Retries;
+use crate::subscribers::renames::awaited_events::read_events;
 use crate::subscribers::renames::handover::take_over;
 use crate::subscribers::renames::turns;
 use crate::subscribers::{PAGE, SIGNALLED, WINDOW};
@@ -210,7 +212,7 @@ impl<'o> OwnershipEpoch<'o> {
 
             self.serve_queue().await?;
             self.deliver_released().await?;
-            self.make_room().await?;
+            make_room(&mut self.recorder, &mut self.retries).await?;
 
             // Any new event may fail, so none is attempted while the queue has no room for it.
             if let Some(why) = self.recorder.full_reason() {
@@ -326,8 +328,8 @@ impl<'o> OwnershipEpoch<'o> {
         let current_names = Filter::Names(subscription.events);
         let has_former_names = self.recorder.names.owes_dropped_types_after(after);
 
-        let mut page = match subscription.read_page(commands, after, has_former_names, limit).await
-        {
+        let read = read_events(subscription, commands, after, has_former_names, limit).await;
+        let mut page = match read {
             Ok(page) => page,
             Err(fault) if is_outage_of_reads(&fault) => {
                 owner.sleep(work.failed(&fault)).await?;

@@ -70,6 +70,7 @@ use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::dead_letters::parked::ParkedRange;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
 use crate::subscribers::dead_letters::retries::BLOCKING_TIME_MAX;
+use crate::subscribers::renames::awaited_events::check_taken;
 
 /// The error that operators see for an event that is deferred because its attempt continues in a task.
 const STILL_RUNNING: &str = "an attempt has not returned yet, or keeps conflicting";
@@ -353,7 +354,7 @@ impl OwnershipEpoch<'_> {
         next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
         let owner @ Owner { subscription, commands, work, .. } = self.owner;
-        if let Err(error) = subscription.check_taken(event) {
+        if let Err(error) = check_taken(subscription, event) {
             return Ok(DeliveryOutcome::Failed(error));
         }
 

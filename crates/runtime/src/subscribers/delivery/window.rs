@@ -28,6 +28,7 @@ use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
+use crate::subscribers::renames::awaited_events::check_taken;
 
 /// The window reads no further page once it holds this many events.
 const EVENTS_MAX: usize = 4096;
@@ -187,7 +188,7 @@ impl Window {
 
             let is_barred = commands.node.supervisor.is_in_safe_mode()
                 || epoch.recorder.progress.queue().blocks(&slot.event.meta.stream)
-                || subscription.check_taken(&slot.event).is_err();
+                || check_taken(subscription, &slot.event).is_err();
             if is_barred {
                 slot.state = SlotState::Barred;
             } else {

@@ -62,7 +62,7 @@ impl NodeCursors {
                 let journal = journal.clone();
                 let failure = failure.clone();
                 async move {
-                    match subscription.open_cursors(&store, &journal, now, &moved).await {
+                    match open_cursors(&subscription, &store, &journal, now, &moved).await {
                         Ok(cursors) => _ = subscription.node_cursors.set(cursors),
                         Err(error) => *failure.lock() = Some(unreadable(&error)),
                     }
@@ -154,32 +154,30 @@ impl NodeCursors {
     }
 }
 
-impl Subscription {
-    /// Opens the subscriber's own cursor, and then the cursor of each `past_name` that has a file on this node. Blocks
-    /// the thread.
-    async fn open_cursors(
-        &self,
-        store: &CursorStore,
-        journal: &Arc<dyn Journal>,
-        now: Offset,
-        moved: &Arc<Notify>,
-    ) -> Result<Vec<Arc<NodeCursor>>, SegmentError> {
-        let mut cursors = Vec::new();
-        let beginning = self.beginning(now);
-        for subscriber in self.cursor_names() {
-            let key = CursorKey { subscriber, incarnation: journal.incarnation() };
-            // No file is created for a past name. If a past name has no file, its methods use the subscriber's own
-            // cursor.
-            if subscriber == self.name || !matches!(store.open(key).await, Ok(None)) {
-                let store = store.clone();
-                let journal = journal.clone();
-                let moved = moved.clone();
-                let cursor = NodeCursor::open(store, journal, key, beginning, moved).await?;
-                cursors.push(Arc::new(cursor));
-            }
+/// Opens the subscriber's own cursor, and then the cursor of each `past_name` that has a file on this node. Blocks
+/// the thread.
+async fn open_cursors(
+    subscription: &Subscription,
+    store: &CursorStore,
+    journal: &Arc<dyn Journal>,
+    now: Offset,
+    moved: &Arc<Notify>,
+) -> Result<Vec<Arc<NodeCursor>>, SegmentError> {
+    let mut cursors = Vec::new();
+    let beginning = subscription.beginning(now);
+    for subscriber in subscription.cursor_names() {
+        let key = CursorKey { subscriber, incarnation: journal.incarnation() };
+        // No file is created for a past name. If a past name has no file, its methods use the subscriber's own
+        // cursor.
+        if subscriber == subscription.name || !matches!(store.open(key).await, Ok(None)) {
+            let store = store.clone();
+            let journal = journal.clone();
+            let moved = moved.clone();
+            let cursor = NodeCursor::open(store, journal, key, beginning, moved).await?;
+            cursors.push(Arc::new(cursor));
         }
-        Ok(cursors)
     }
+    Ok(cursors)
 }
 
 /// The fault that ends the start of a node if a file or the directory of the cursors cannot be read.

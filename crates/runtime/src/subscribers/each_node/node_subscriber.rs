@@ -25,6 +25,7 @@ use crate::retry::Next;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};
 use crate::subscribers::delivery::target::{DeliveryError, DeliveryOrigin};
+use crate::subscribers::renames::awaited_events::{check_taken, read_events};
 use crate::subscribers::{DRAINING, PAGE, Subscription};
 
 /// The subscriber must stop, because the node is shutting down or the journal has closed.
@@ -82,7 +83,7 @@ impl<'a> NodeSubscriber<'a> {
                 None => continue,
             }
 
-            match subscription.read_page(commands, cursor.upto, false, PAGE).await {
+            match read_events(subscription, commands, cursor.upto, false, PAGE).await {
                 Ok(page) => {
                     // Pauses if retention has forgotten events of this page before they were delivered.
                     let wants = |event: &RecordedEvent| {
@@ -202,7 +203,7 @@ impl<'a> NodeSubscriber<'a> {
                 |wait| unless(interrupted(), unless(subscription.woken(), host.sleep(wait)));
 
             let delivery = async move {
-                subscription.check_taken(event)?;
+                check_taken(subscription, event)?;
                 let Some(target) = subscription.target_of(event)? else { return Ok(()) };
                 let event = commands.streams.tenants.with_owner(event).await?;
                 target.deliver(&commands.node, &event, origin, attempt, None).await

@@ -29,7 +29,7 @@ pub(crate) struct AllEvents {
     watch: Arc<RecordWatch>,
     /// True from a change of the records until they were read. The read may fail, or be cancelled.
     is_stale: AtomicBool,
-    names: Mutex<&'static [&'static str]>,
+    pub(crate) names: Mutex<&'static [&'static str]>,
 }
 
 impl AllEvents {
@@ -70,91 +70,85 @@ impl AllEvents {
     }
 }
 
-impl Subscription {
-    /// The types that the subscriber takes in this release, and those that wait for another release.
-    pub(crate) fn events_of_all_releases(&self) -> &'static [&'static str] {
-        self.all_events.get().map_or(self.events, |all| *all.names.lock())
-    }
+/// Reads a page after the offset `after`. It has the events of all releases, or
+/// every event if `is_unfiltered`. Only the task of the subscriber may call this.
+pub(crate) async fn read_events(
+    subscription: &Subscription,
+    commands: &Commands,
+    after: Offset,
+    is_unfiltered: bool,
+    limit: usize,
+) -> Result<Page, Fault> {
+    let journal = &*commands.node.journal;
+    loop {
+        let names = subscription.events_of_all_releases();
+        let filter = if is_unfiltered { Filter::All } else { Filter::Names(names) };
+        let page = commands.releases.page_to_deliver(journal, after, &filter, limit, names).await?;
 
-    /// Reads a page after the offset `after`. It has the [events of all releases](Self::events_of_all_releases), or
-    /// every event if `is_unfiltered`. Only the task of the subscriber may call this.
-    pub(crate) async fn read_page(
-        &self,
-        commands: &Commands,
-        after: Offset,
-        is_unfiltered: bool,
-        limit: usize,
-    ) -> Result<Page, Fault> {
-        let journal = &*commands.node.journal;
-        loop {
-            let names = self.events_of_all_releases();
-            let filter = if is_unfiltered { Filter::All } else { Filter::Names(names) };
-            let page =
-                commands.releases.page_to_deliver(journal, after, &filter, limit, names).await?;
-
-            // The watch is asked after the read. The record of a release precedes its events in the log, so the watch
-            // has fired if the page has passed one of them.
-            let Some(all) = self.all_events.get() else { return Ok(page) };
-            if all.watch.take_lowest().is_some() {
-                all.is_stale.store(true, Ordering::Relaxed);
-            }
-            if !all.is_stale.load(Ordering::Relaxed) {
-                return Ok(page);
-            }
-            let releases = Box::pin(Releases::read(journal, &all.own_release)).await?;
-            let has_changed = all.update(self, &releases);
-            all.is_stale.store(false, Ordering::Relaxed);
-            if !has_changed {
-                return Ok(page);
-            }
+        // The watch is asked after the read. The record of a release precedes its events in the log, so the watch
+        // has fired if the page has passed one of them.
+        let Some(all) = subscription.all_events.get() else { return Ok(page) };
+        if all.watch.take_lowest().is_some() {
+            all.is_stale.store(true, Ordering::Relaxed);
+        }
+        if !all.is_stale.load(Ordering::Relaxed) {
+            return Ok(page);
+        }
+        let releases = Box::pin(Releases::read(journal, &all.own_release)).await?;
+        let has_changed = all.update(subscription, &releases);
+        all.is_stale.store(false, Ordering::Relaxed);
+        if !has_changed {
+            return Ok(page);
         }
     }
+}
 
-    /// Why the subscriber would pause, if an event that only another release takes is due at its cursor in `journal`.
-    pub(crate) async fn foresee_pause(
-        &self,
-        journal: &dyn Journal,
-    ) -> Result<Option<String>, Fault> {
-        let names = self.events_of_all_releases();
-        if !self.is_cluster_wide() || names == self.events {
-            return Ok(None);
-        }
-        let Some(recorded) = read_progress(journal, self.name).await? else { return Ok(None) };
-        let progress = recorded.progress;
-        let is_awaited = |event: &RecordedEvent| {
-            !self.events.contains(&&*event.name) && progress.is_due(EventPosition::of(event))
-        };
-        let end = journal.applied().get();
-        let filter = Filter::Names(names);
-        let (found, _) =
-            find_event(journal, progress.cursor.upto, end, &filter, PAGE, &is_awaited).await?;
-        Ok(found.map(|event| self.why_it_waits(&event.name)))
+/// Why the subscriber would pause, if an event that only another release takes is due at its cursor in `journal`.
+pub(crate) async fn foresee_pause(
+    subscription: &Subscription,
+    journal: &dyn Journal,
+) -> Result<Option<String>, Fault> {
+    let names = subscription.events_of_all_releases();
+    if !subscription.is_cluster_wide() || names == subscription.events {
+        return Ok(None);
     }
+    let Some(recorded) = read_progress(journal, subscription.name).await? else { return Ok(None) };
+    let progress = recorded.progress;
+    let is_awaited = |event: &RecordedEvent| {
+        !subscription.events.contains(&&*event.name) && progress.is_due(EventPosition::of(event))
+    };
+    let end = journal.applied().get();
+    let filter = Filter::Names(names);
+    let (found, _) =
+        find_event(journal, progress.cursor.upto, end, &filter, PAGE, &is_awaited).await?;
+    Ok(found.map(|event| why_it_waits(subscription.name, &event.name)))
+}
 
-    fn why_it_waits(&self, event: &str) -> String {
-        let subscriber = self.name;
-        format!(
-            "`{subscriber}` takes `{event}` only in another release, and waits until that runs; if it no longer \
-             needs these events, add `.retired_subscription(\"{subscriber}\", \"{event}\")` to the builder"
-        )
-    }
+fn why_it_waits(subscriber: &str, event: &str) -> String {
+    format!(
+        "`{subscriber}` takes `{event}` only in another release, and waits until that runs; if it no longer \
+         needs these events, add `.retired_subscription(\"{subscriber}\", \"{event}\")` to the builder"
+    )
+}
 
-    /// Checks that the subscriber takes `event` in this release.
-    ///
-    /// # Errors
-    /// `Unreadable`, at which the subscriber pauses, if the event waits for another release. `Permanent` if its type is
-    /// retired.
-    pub(crate) fn check_taken(&self, event: &RecordedEvent) -> Result<(), DeliveryError> {
-        let subscriber = self.name;
-        let name = &*event.name;
-        if self.events.contains(&name) {
-            return Ok(());
-        }
-        if self.events_of_all_releases().contains(&name) {
-            return Err(DeliveryError::Unreadable(WorkError::plain(self.why_it_waits(name))));
-        }
-        Err(DeliveryError::Permanent(WorkError::plain(format!(
-            "`{subscriber}` no longer takes `{name}`; retry the event in a release that does, or discard it"
-        ))))
+/// Checks that the subscriber takes `event` in this release.
+///
+/// # Errors
+/// `Unreadable`, at which the subscriber pauses, if the event waits for another release. `Permanent` if its type is
+/// retired.
+pub(crate) fn check_taken(
+    subscription: &Subscription,
+    event: &RecordedEvent,
+) -> Result<(), DeliveryError> {
+    let subscriber = subscription.name;
+    let name = &*event.name;
+    if subscription.events.contains(&name) {
+        return Ok(());
     }
+    if subscription.events_of_all_releases().contains(&name) {
+        return Err(DeliveryError::Unreadable(WorkError::plain(why_it_waits(subscriber, name))));
+    }
+    Err(DeliveryError::Permanent(WorkError::plain(format!(
+        "`{subscriber}` no longer takes `{name}`; retry the event in a release that does, or discard it"
+    ))))
 }

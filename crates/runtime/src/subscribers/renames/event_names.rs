@@ -16,7 +16,7 @@ use prost::Message;
 
 use crate::command::commit::Writes;
 use crate::subscribers::Subscription;
-use crate::subscribers::bridges::{Inbox, TakenTopic};
+use crate::subscribers::bridges::TakenTopic;
 use crate::subscribers::cursors::records::{RecordKeys, unreadable};
 
 /// The types of events of one subscriber, by their names, as the journal stores them.
@@ -43,7 +43,7 @@ impl EventNames {
     /// The record for `subscription` as this release declares it, without anything from earlier releases.
     pub(crate) fn of(subscription: &Subscription) -> Self {
         let current = subscription.events.iter().map(|name| (*name).to_owned()).collect();
-        let topic = subscription.target.inbox().and_then(Inbox::topic);
+        let topic = subscription.target.inbox().and_then(TakenTopic::of);
         let mut names = Self { current, topic, ..Self::default() };
 
         // Two subscribers of the same program cannot be one subscriber before and after a rename.

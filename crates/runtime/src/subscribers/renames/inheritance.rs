@@ -19,6 +19,7 @@ use crate::command::commit::Writes;
 use crate::history::search::find_event;
 use crate::subscribers::PAGE;
 use crate::subscribers::bridges::inbox::subscriber::pending_dead_letters;
+use crate::subscribers::bridges::offsets_ahead;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
 use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
@@ -95,7 +96,7 @@ impl Inheritance {
         };
         let journal = owner.journal();
         let topic = EventNames::read(journal, &self.name).await?.topic;
-        inbox.offsets_ahead(journal, &self.name, topic.as_ref()).await
+        offsets_ahead(inbox, journal, &self.name, topic.as_ref()).await
     }
 
     /// Merges the predecessor into the subscriber of `recorder`, whose new progress is `next`. Returns the writes that

@@ -30,7 +30,7 @@ use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::balance::Announcement;
 use crate::command::commit::Writes;
-use crate::subscribers::bridges::Inbox;
+use crate::subscribers::bridges::TakenTopic;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::each_node::cursor_store::CursorKey;
 use crate::subscribers::each_node::node_cursors::unreadable;
@@ -269,7 +269,7 @@ impl Check<'_> {
             return Ok(predecessors);
         }
 
-        let own_topic = subscription.target.inbox().and_then(Inbox::topic);
+        let own_topic = subscription.target.inbox().and_then(TakenTopic::of);
         for name in gone {
             let stored = EventNames::read(self.journal, name).await?;
             let mut taken = self.recorded_events(name, true);

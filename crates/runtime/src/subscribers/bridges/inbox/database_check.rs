@@ -23,7 +23,6 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{Notify, watch};
 
-use super::Inbox;
 use super::intake::InboxTarget;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -80,19 +79,19 @@ pub(super) struct DatabaseCheck<'a> {
     last_seen: Mutex<watch::Sender<String>>,
 }
 
-impl Inbox {
+impl InboxTarget {
     /// Makes a check without a connection of the inbox, if the source is a database. False if that did not answer.
     pub(crate) async fn check_database(&self, commands: &Commands) -> Result<bool, Fault> {
-        let Source::Queue(queue) = &self.source else { return Ok(true) };
+        let Source::Queue(queue) = &self.inbox.source else { return Ok(true) };
         let Some(table) = queue.command_table() else { return Ok(true) };
-        let check = DatabaseCheck::new(commands, table, self.name);
+        let check = DatabaseCheck::new(commands, table, self.inbox.name);
         commands.pauses.refresh(&commands.node).await?;
         let Some(seen) = check.seen().await? else { return Ok(true) };
         if commands.pauses.is_held() || !commands.ids.has_session() {
             return Ok(true);
         }
 
-        let mut consumer = self.consumer();
+        let mut consumer = self.inbox.consumer();
         consumer.incarnation = commands.node.journal.incarnation();
         let found = table.history(&consumer, seen.receipt, &seen.last_seen);
         let Ok(Ok(found)) = timeout(&*commands.node.host, ANSWER_WAIT, found).await else {
@@ -100,13 +99,11 @@ impl Inbox {
         };
         // Meanwhile, another check may have held the journal for the same cause.
         if !seen.is_continued_by(&found) && check.seen().await?.is_some() {
-            check.hold(self.name).await?;
+            check.hold(self.inbox.name).await?;
         }
         Ok(true)
     }
-}
 
-impl InboxTarget {
     /// Makes each check of the database for which work waits. Never ends.
     pub(crate) async fn keep_checking(&self, commands: &Commands) {
         let Some(watch) = &self.database else { return };
@@ -114,7 +111,7 @@ impl InboxTarget {
         loop {
             watch.until_wanted().await;
             let has_answered = loop {
-                match self.inbox.check_database(commands).await {
+                match self.check_database(commands).await {
                     Ok(has_answered) => break has_answered,
                     Err(fault) => {
                         tracing::debug!(%fault, "cannot check the database of an inbox; trying again")

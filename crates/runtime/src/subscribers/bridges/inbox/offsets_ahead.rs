@@ -35,56 +35,56 @@ struct StoredPartition {
     record: PartitionRecord,
 }
 
-impl Inbox {
-    /// Describes what this inbox takes from its topic; `None` if its source is a queue.
-    pub(crate) fn topic(&self) -> Option<TakenTopic> {
-        let Source::Topic(topic) = &self.source else { return None };
+impl TakenTopic {
+    /// Describes what `inbox` takes from its topic; `None` if its source is a queue.
+    pub(crate) fn of(inbox: &Inbox) -> Option<Self> {
+        let Source::Topic(topic) = &inbox.source else { return None };
         let mut name = topic.to_string();
         // The addresses of the brokers are cut off, since the next release may have other ones.
         if let Some(addresses_begin) = name.find(" at ") {
             name.truncate(addresses_begin);
         }
-        Some(TakenTopic { name })
+        Some(Self { name })
+    }
+}
+
+/// The writes that copy the offsets of the inbox `other` in each partition in which it has read further than
+/// `inbox`. `other_topic` is what the journal has stored about `other`, if anything.
+///
+/// The result is empty if `inbox` reads a queue, or if `other` is known to read another topic.
+pub(crate) async fn offsets_ahead(
+    inbox: &Inbox,
+    journal: &dyn Journal,
+    other: &str,
+    other_topic: Option<&TakenTopic>,
+) -> Result<Writes, Fault> {
+    let may_share_topic = TakenTopic::of(inbox).is_some_and(|own_topic| {
+        other_topic.is_none_or(|other_topic| other_topic.name == own_topic.name)
+    });
+    if !may_share_topic {
+        return Ok(Writes::default());
     }
 
-    /// The writes that copy the offsets of the inbox `other` in each partition in which it has read further than this
-    /// one. `other_topic` is what the journal has stored about `other`, if anything.
-    ///
-    /// The result is empty if this inbox reads a queue, or if `other` is known to read another topic.
-    pub(crate) async fn offsets_ahead(
-        &self,
-        journal: &dyn Journal,
-        other: &str,
-        other_topic: Option<&TakenTopic>,
-    ) -> Result<Writes, Fault> {
-        let may_share_topic = self.topic().is_some_and(|own_topic| {
-            other_topic.is_none_or(|other_topic| other_topic.name == own_topic.name)
-        });
-        if !may_share_topic {
-            return Ok(Writes::default());
+    let own_partitions = read_partitions(journal, inbox.name).await?;
+    let mut writes = Writes::default();
+    for (partition, of_other) in read_partitions(journal, other).await? {
+        let own = own_partitions.get(&partition);
+        if own.is_some_and(|own| !of_other.is_ahead_of(own)) {
+            continue;
         }
 
-        let own_partitions = read_partitions(journal, self.name).await?;
-        let mut writes = Writes::default();
-        for (partition, of_other) in read_partitions(journal, other).await? {
-            let own = own_partitions.get(&partition);
-            if own.is_some_and(|own| !of_other.is_ahead_of(own)) {
-                continue;
-            }
+        // A halted partition waits until an operator retries or discards its *notice*, a dead letter. Copy the halt
+        // only if that has not happened yet. Store the notice's offset too: by default the notice is looked for in
+        // the effect that wrote the record, and the copy is written by a later effect.
+        let StoredPartition { written_at, mut record } = of_other;
+        let notice_at = record.notice_at(written_at);
+        record.is_halted = record.is_halted && !is_settled(journal, other, notice_at).await?;
+        record.notice = record.is_halted.then_some(notice_at.0);
 
-            // A halted partition waits until an operator retries or discards its *notice*, a dead letter. Copy the halt
-            // only if that has not happened yet. Store the notice's offset too: by default the notice is looked for in
-            // the effect that wrote the record, and the copy is written by a later effect.
-            let StoredPartition { written_at, mut record } = of_other;
-            let notice_at = record.notice_at(written_at);
-            record.is_halted = record.is_halted && !is_settled(journal, other, notice_at).await?;
-            record.notice = record.is_halted.then_some(notice_at.0);
-
-            let key = StreamName::from_stored(key_prefix(self.name) + partition.as_str());
-            writes.append(record.writes(key, own.map(|own| own.written_at)));
-        }
-        Ok(writes)
+        let key = StreamName::from_stored(key_prefix(inbox.name) + partition.as_str());
+        writes.append(record.writes(key, own.map(|own| own.written_at)));
     }
+    Ok(writes)
 }
 
 impl StoredPartition {

@@ -45,6 +45,7 @@ use crate::subscribers::delivery::outcome::{DeliveryOutcome, StopReason};
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::run::permanent;
 use crate::subscribers::delivery::target::{DeliveryError, SubscriptionTarget};
+use crate::subscribers::renames::awaited_events::check_taken;
 
 /// Publishes the events of an outbox while this node is the one that runs it, and keeps the connection to the broker.
 pub(crate) struct Publishing<'o> {
@@ -296,7 +297,7 @@ impl<'o> Publishing<'o> {
     ///
     /// After a retryable fault the mapping runs again, while all later events wait.
     async fn map(&mut self, event: &RecordedEvent) -> Result<PublishState, StopReason> {
-        match self.owner.subscription.check_taken(event) {
+        match check_taken(&self.owner.subscription, event) {
             Ok(()) => {}
             Err(DeliveryError::Unreadable(error)) => {
                 return Ok(PublishState::Unreadable(error.text));

@@ -19,10 +19,11 @@ use crate::subscribers::bridges::inbox::failed_message::FAILED;
 use crate::subscribers::bridges::inbox::subscriber::erasure_of_discarded;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::progress::{RecordedProgress, SubscriberProgress, read_progress};
+use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::{RecordKeys, letter_value};
 use crate::subscribers::dead_letters::queue::{DeadLetterQueue, FailedEvent, QueueChange};
+use crate::subscribers::dead_letters::retries::Retries;
 use crate::subscribers::delivery::outcome::StopReason;
-use crate::subscribers::delivery::ownership_epoch::OwnershipEpoch;
 
 impl DeadLetterQueue {
     /// How many dead letters may move to the overflow at once.
@@ -33,67 +34,71 @@ impl DeadLetterQueue {
     }
 }
 
-impl OwnershipEpoch<'_> {
-    /// If the queue is full, moves its oldest dead letters that hold up nothing to the overflow.
-    pub(crate) async fn make_room(&mut self) -> Result<(), StopReason> {
-        let limits = &self.owner.commands.node.limits;
-        let queue = self.recorder.progress.queue();
-        if !queue.is_full(limits.dead_letters) {
-            return Ok(());
-        }
-
-        // The doubtful dead letters show an outage, which keeps the deferred events from giving up. So they stay for as
-        // long as a deferred event may make room.
-        let has_deferred = queue.failed().any(|event| event.is_deferred);
-        let mut letters = Vec::new();
-        for entry in queue.entries.iter().filter(|entry| !entry.parks) {
-            let Some(event) = &entry.dead_letter else { continue };
-            let is_retried = event.attempts_left > 0
-                || (event.is_doubtful && has_deferred)
-                || self.retries.has_task(event.position);
-            if !is_retried && !event.is_deferred {
-                let event = FailedEvent { is_doubtful: false, ..event.clone() };
-                letters.push(OverflowLetter { stream: entry.stream.clone(), event });
-            }
-        }
-        letters.truncate(queue.overflow_room(limits));
-        let Some(since) = letters.iter().map(|letter| letter.event.at).min() else {
-            return Ok(());
-        };
-
-        let mut overflow = queue.overflows.last().cloned().unwrap_or_else(|| {
-            let fence = self.recorder.fence.unwrap_or_default();
-            let id = format!("{}@{}", self.owner.subscription.name, fence.0);
-            Overflow { id, count: 0, added: 0, since }
-        });
-        overflow.count += letters.len() as u64;
-        overflow.added += letters.len() as u64;
-
-        let mut writes = Writes::default();
-        let mut next = self.recorder.progress.clone();
-        for letter in letters {
-            let position = letter.event.position;
-            self.retries.forget(position);
-            next.change(QueueChange::Removed(position));
-            writes.put(overflow.key(position), letter_value(letter));
-        }
-        next.change(QueueChange::Overflow(overflow));
-        Box::pin(self.recorder.record_with(writes, next)).await
+/// If the queue is full, moves its oldest dead letters that hold up nothing to the overflow.
+pub(crate) async fn make_room(
+    recorder: &mut Recorder<'_>,
+    retries: &mut Retries,
+) -> Result<(), StopReason> {
+    let limits = &recorder.owner.commands.node.limits;
+    let queue = recorder.progress.queue();
+    if !queue.is_full(limits.dead_letters) {
+        return Ok(());
     }
 
-    /// Returns the dead letter at `position` from the overflow to the queue, if it is there.
-    pub(crate) async fn recall(&mut self, position: EventPosition) -> Result<(), StopReason> {
-        let mut next = self.recorder.progress.clone();
-        for overflow in next.queue().overflows.clone() {
-            let found = overflow.read(self.owner.journal(), &(position..=position), 1).await?;
-            let writes = remove(&mut next, overflow, &found);
-            if let Some(OverflowLetter { stream, event }) = found.into_iter().next() {
-                next.change(QueueChange::Failed { stream, parks: false, event });
-                return self.recorder.record_with(writes, next).await;
-            }
+    // The doubtful dead letters show an outage, which keeps the deferred events from giving up. So they stay for as
+    // long as a deferred event may make room.
+    let has_deferred = queue.failed().any(|event| event.is_deferred);
+    let mut letters = Vec::new();
+    for entry in queue.entries.iter().filter(|entry| !entry.parks) {
+        let Some(event) = &entry.dead_letter else { continue };
+        let is_retried = event.attempts_left > 0
+            || (event.is_doubtful && has_deferred)
+            || retries.has_task(event.position);
+        if !is_retried && !event.is_deferred {
+            let event = FailedEvent { is_doubtful: false, ..event.clone() };
+            letters.push(OverflowLetter { stream: entry.stream.clone(), event });
         }
-        Ok(())
     }
+    letters.truncate(queue.overflow_room(limits));
+    let Some(since) = letters.iter().map(|letter| letter.event.at).min() else {
+        return Ok(());
+    };
+
+    let mut overflow = queue.overflows.last().cloned().unwrap_or_else(|| {
+        let fence = recorder.fence.unwrap_or_default();
+        let id = format!("{}@{}", recorder.owner.subscription.name, fence.0);
+        Overflow { id, count: 0, added: 0, since }
+    });
+    overflow.count += letters.len() as u64;
+    overflow.added += letters.len() as u64;
+
+    let mut writes = Writes::default();
+    let mut next = recorder.progress.clone();
+    for letter in letters {
+        let position = letter.event.position;
+        retries.forget(position);
+        next.change(QueueChange::Removed(position));
+        writes.put(overflow.key(position), letter_value(letter));
+    }
+    next.change(QueueChange::Overflow(overflow));
+    Box::pin(recorder.record_with(writes, next)).await
+}
+
+/// Returns the dead letter at `position` from the overflow to the queue, if it is there.
+pub(crate) async fn recall(
+    recorder: &mut Recorder<'_>,
+    position: EventPosition,
+) -> Result<(), StopReason> {
+    let mut next = recorder.progress.clone();
+    for overflow in next.queue().overflows.clone() {
+        let found = overflow.read(recorder.owner.journal(), &(position..=position), 1).await?;
+        let writes = remove(&mut next, overflow, &found);
+        if let Some(OverflowLetter { stream, event }) = found.into_iter().next() {
+            next.change(QueueChange::Failed { stream, parks: false, event });
+            return recorder.record_with(writes, next).await;
+        }
+    }
+    Ok(())
 }
 
 /// Takes `letters` out of `overflow`. The returned writes must be committed with `progress`.
