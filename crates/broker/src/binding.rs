@@ -73,7 +73,7 @@ impl Binding {
             }
         }
         // Spring's mapper of headers writes them as JSON.
-        if message.attribute("type").is_some_and(|it| unquoted(it) != it) {
+        if message.attribute("type").is_some_and(|name| unquoted(name) != name) {
             message.attributes.values_mut().for_each(|value| *value = unquoted(value).to_owned());
         }
         let attribute = |name| message.attributes.get(name).cloned();

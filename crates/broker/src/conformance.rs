@@ -128,7 +128,9 @@ fn check_messages(sent: &[BrokerMessage], received: &[BrokerMessage]) {
         };
         let sent = of_key(sent);
         let received = of_key(received);
-        let ids = |all: &[BrokerMessage]| all.iter().map(|it| it.id.clone()).collect::<Vec<_>>();
+        let ids = |all: &[BrokerMessage]| {
+            all.iter().map(|message| message.id.clone()).collect::<Vec<_>>()
+        };
         assert_eq!(ids(&received), ids(&sent), "destination 3: in order for each key");
         for (sent, mut received) in sent.into_iter().zip(received) {
             // A broker may add headers.
@@ -224,7 +226,10 @@ async fn check_bookmarks(
     let (offset, second) = next(first).await.expect("topic 6: its own bookmark is accepted");
     assert_eq!(offset, entries[1].offset, "topic 6: it goes on after the bookmark");
     let error = next(Bookmark { proof: second.proof, ..first }).await.err();
-    assert!(error.is_some_and(|it| it.divergence().is_some()), "topic 6: another proof fails");
+    assert!(
+        error.is_some_and(|error| error.divergence().is_some()),
+        "topic 6: another proof fails"
+    );
     let others = [first.offset, u64::MAX >> 2].map(|offset| Bookmark { offset, ..second });
     for bookmark in [first].into_iter().chain(others) {
         let is_known = subject.within("topic 6", topic.recognizes(partition, bookmark)).await;
@@ -232,4 +237,4 @@ async fn check_bookmarks(
     }
 }
 
-catga_host::format_as!(Debug for Subject<'_>, |it| "Subject({} to {})", it.destination, it.source);
+catga_host::format_as!(Debug for Subject<'_>, |subject| "Subject({} to {})", subject.destination, subject.source);

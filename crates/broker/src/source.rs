@@ -177,6 +177,6 @@ impl fmt::Display for Source {
     }
 }
 
-catga_host::format_as!(Debug for Source, |it| "Source({it})");
+catga_host::format_as!(Debug for Source, |source| "Source({source})");
 
 catga_host::debug_fields!(Delivery { message, .. });

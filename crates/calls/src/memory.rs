@@ -177,6 +177,6 @@ impl Drop for Served {
     }
 }
 
-catga_host::format_as!(Display for MemoryTransport, |it| "memory as `{}`", it.application);
+catga_host::format_as!(Display for MemoryTransport, |transport| "memory as `{}`", transport.application);
 
 catga_host::format_as!(Debug for MemoryCalls, |_| "MemoryCalls");

@@ -147,7 +147,7 @@ impl Roster {
         node.takes_calls = takes_calls.unwrap_or(node.takes_calls);
         node.unanswered = 0;
         node.missed = 0;
-        if state.nodes.iter().all(|it| it.has_answered() || !it.is_usable()) {
+        if state.nodes.iter().all(|node| node.has_answered() || !node.is_usable()) {
             self.stop_waiting();
         }
     }
@@ -155,7 +155,7 @@ impl Roster {
     fn begin_round(self: &Arc<Self>, state: &mut State) {
         state.pinged_at = Some(self.host.now());
         state.has_round = true;
-        state.nodes.iter_mut().for_each(|it| it.unanswered = it.unanswered.saturating_add(1));
+        state.nodes.iter_mut().for_each(|node| node.unanswered = node.unanswered.saturating_add(1));
         (self.ping)(self);
         self.start_task(state);
     }
@@ -179,8 +179,13 @@ impl Roster {
                 continue;
             }
             if std::mem::take(&mut state.has_round) && state.nodes.iter().any(Node::has_answered) {
-                state.nodes.iter_mut().for_each(|it| it.missed += u32::from(it.unanswered > 0));
-                state.nodes.retain(|it| it.unanswered < UNANSWERED_MAX || it.missed < MISSED_MAX);
+                state
+                    .nodes
+                    .iter_mut()
+                    .for_each(|node| node.missed += u32::from(node.unanswered > 0));
+                state
+                    .nodes
+                    .retain(|node| node.unanswered < UNANSWERED_MAX || node.missed < MISSED_MAX);
                 self.stop_waiting();
             }
             self.awaited.send_modify(|rounds| *rounds = rounds.saturating_sub(1));
@@ -198,7 +203,7 @@ impl PreparedCall<'_> {
     /// The nodes that answer and take calls.
     pub fn nodes(&self) -> Vec<Arc<str>> {
         let state = self.roster.state.lock();
-        state.nodes.iter().filter(|it| it.is_usable()).map(|it| it.name.clone()).collect()
+        state.nodes.iter().filter(|node| node.is_usable()).map(|node| node.name.clone()).collect()
     }
 
     /// Ready when `node` has fallen silent, while another node answers.
@@ -215,7 +220,7 @@ impl PreparedCall<'_> {
 
 impl State {
     fn node(&mut self, name: &str) -> &mut Node {
-        let index = self.nodes.iter().position(|it| &*it.name == name).unwrap_or_else(|| {
+        let index = self.nodes.iter().position(|node| &*node.name == name).unwrap_or_else(|| {
             self.nodes.push(Node { name: name.into(), ..Node::default() });
             self.nodes.len() - 1
         });

@@ -204,7 +204,10 @@ impl Connector {
         let name = crate::url::host(url).to_owned().try_into().map_err(io::Error::other)?;
         let secured =
             Box::pin(tokio_rustls::TlsConnector::from(config.clone()).connect(name, plain));
-        secured.await.map(Connection::new).map_err(|it| io::Error::new(it.kind(), cause(&it)))
+        secured
+            .await
+            .map(Connection::new)
+            .map_err(|error| io::Error::new(error.kind(), cause(&error)))
     }
 
     #[cfg(not(feature = "tls"))]

@@ -40,14 +40,15 @@ impl Proxies {
         };
         let proxy = |names| find(names).map(|(variable, url)| Proxy::new(variable, &url));
         let all = proxy(["all_proxy", "ALL_PROXY"]).filter(|proxy| proxy.server.is_some());
-        let exceptions = ["no_proxy", "NO_PROXY"].into_iter().find(|it| variables.is_set(it));
-        let exceptions = exceptions.and_then(|it| variables.shared_secret(it).ok().flatten());
+        let exceptions = ["no_proxy", "NO_PROXY"].into_iter().find(|name| variables.is_set(name));
+        let exceptions = exceptions.and_then(|name| variables.shared_secret(name).ok().flatten());
         let exceptions = exceptions.unwrap_or_default();
-        let exceptions = exceptions.split(|it: char| ",;\"'".contains(it) || it.is_whitespace());
+        let exceptions = exceptions
+            .split(|character: char| ",;\"'".contains(character) || character.is_whitespace());
         Self {
             http: proxy(["http_proxy", "HTTP_PROXY"]).or_else(|| all.clone()),
             https: proxy(["https_proxy", "HTTPS_PROXY"]).or(all),
-            exceptions: exceptions.filter(|it| !it.is_empty()).map(exception).collect(),
+            exceptions: exceptions.filter(|text| !text.is_empty()).map(exception).collect(),
         }
     }
 
@@ -58,7 +59,10 @@ impl Proxies {
         if is_loopback(url) && !(is_here && is_tls(url)) {
             return None;
         }
-        let exceptions = self.exceptions.iter().filter(|it| it.1.is_none_or(|it| it == port(url)));
+        let exceptions = self
+            .exceptions
+            .iter()
+            .filter(|exception| exception.1.is_none_or(|excepted_port| excepted_port == port(url)));
         let names: Vec<_> = exceptions.map(|(name, _)| name.as_str()).collect();
         // The matcher applies `*` only to names, and not to addresses.
         let matcher = Matcher::builder().all("proxy").no(names.join(",")).build_lossy();
@@ -68,7 +72,8 @@ impl Proxies {
 
 /// Translates the forms of other clients that the matcher lacks: `*.example.com`, `host:8443` and `[::1]`.
 fn exception(text: &str) -> (String, Option<u16>) {
-    let with_port = text.rsplit_once(':').filter(|(it, _)| !it.contains(':') || it.ends_with(']'));
+    let with_port =
+        text.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
     let (name, port) = match with_port.and_then(|(name, port)| Some((name, port.parse().ok()?))) {
         Some((name, port)) => (name, Some(port)),
         None => (text, None),
@@ -81,12 +86,12 @@ impl Proxy {
         // With a `/` or a second `@` in the password, a part of it would be taken for the host, and be logged.
         let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
         let is_clear =
-            rest.rsplit_once('@').is_none_or(|(it, _)| !it.contains(['@', '/', '?', '#']));
+            rest.rsplit_once('@').is_none_or(|(user, _)| !user.contains(['@', '/', '?', '#']));
         let any = Uri::from_static("http://server");
         let server = Matcher::builder().all(url).build_lossy().intercept(&any).filter(|server| {
             let url = server.uri();
-            let has_valid_port =
-                url.port().is_some() || url.authority().is_some_and(|it| it == it.host());
+            let has_valid_port = url.port().is_some()
+                || url.authority().is_some_and(|authority| authority == authority.host());
             is_clear && has_valid_port && matches!(url.scheme_str(), Some("http" | "https"))
         });
         Self { variable, server }
@@ -106,7 +111,7 @@ impl Proxy {
 
 impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let address = self.server.as_ref().map(|it| address(it.uri())).unwrap_or_default();
+        let address = self.server.as_ref().map(|server| address(server.uri())).unwrap_or_default();
         write!(f, "the proxy {address} of {}", self.variable)
     }
 }

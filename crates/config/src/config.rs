@@ -89,7 +89,11 @@ impl Config {
 
     /// The name of the variable of a setting of the framework, such as `PORT` for `http.port`.
     pub fn variable_of(path: &str) -> Option<&'static str> {
-        SETTINGS.all().into_iter().find(|it| it.path() == path).map(|it| it.variable())
+        SETTINGS
+            .all()
+            .into_iter()
+            .find(|setting| setting.path() == path)
+            .map(|setting| setting.variable())
     }
 
     /// All settings of the framework, and then the values in the sections of the program.

@@ -72,7 +72,8 @@ fn folded(name: &str) -> String {
 /// Returns the variant that matches `name`, ignoring case, `_` and `-`. Falls back to `name`.
 pub(crate) fn variant_name<'n>(name: &'n str, variants: &[&'n str]) -> &'n str {
     let same = variants.iter().copied().filter(|variant| folded(variant) == folded(name));
-    let nearest = same.min_by_key(|it| (*it != name, !it.eq_ignore_ascii_case(name)));
+    let nearest =
+        same.min_by_key(|candidate| (*candidate != name, !candidate.eq_ignore_ascii_case(name)));
     nearest.unwrap_or(name)
 }
 

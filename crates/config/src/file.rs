@@ -50,7 +50,7 @@ pub(crate) fn parse_array(value: &mut Value) -> Result<(), &'static str> {
     let expected = r#"it must be a list of plain values, such as a,b or ["a","b"]"#;
     let Value::Text(text) = value else { return Ok(()) };
     let text = trimmed(text).to_owned();
-    let Some(inner) = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')) else {
+    let Some(inner) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) else {
         return Ok(());
     };
     match DeValue::parse(&text).map(Spanned::into_inner) {
@@ -115,7 +115,9 @@ fn scalar(value: &DeValue<'_>) -> Option<Value> {
         DeValue::Datetime(time) => Value::Text(time.to_string()),
         DeValue::Integer(number) => {
             let decimal = i128::from_str_radix(number.as_str(), number.radix());
-            Value::Literal(decimal.map_or_else(|_| number.to_string(), |it| it.to_string()))
+            Value::Literal(
+                decimal.map_or_else(|_| number.to_string(), |decimal| decimal.to_string()),
+            )
         }
         DeValue::Float(number) => Value::Literal(number.as_str().to_owned()),
         DeValue::Boolean(value) => Value::Literal(value.to_string()),

@@ -141,8 +141,10 @@ impl Loader {
         let variables: Variables = effective.iter().cloned().collect();
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
         let paths = SETTINGS.all().into_iter().filter(|setting| setting.path().contains('.'));
-        let sections: Vec<_> =
-            paths.map(|it| SettingKey::parse(it.path()).root()).chain(own.clone()).collect();
+        let sections: Vec<_> = paths
+            .map(|setting| SettingKey::parse(setting.path()).root())
+            .chain(own.clone())
+            .collect();
 
         // Fails early: without the file, all its values would be reported as missing.
         let (file, FileContents { mut entries, empty_tables }) = self
@@ -229,7 +231,7 @@ fn load_setting(
 ) {
     // The origin is stored under the path. A path without a dot could collide with a variable of the program.
     let name = setting.variable();
-    let path = Some(setting.path()).filter(|it| it.contains('.'));
+    let path = Some(setting.path()).filter(|path| path.contains('.'));
     variables.retain(|(other, _)| other != name && Some(other.as_str()) != path);
     let Some(found) = reader.setting(setting.declaration) else { return };
     let text = found.entry.value.text();
@@ -251,7 +253,8 @@ fn empty_sections_of_callers(
     let fault = |(path, needed): (&str, &str)| {
         let section = SettingKey::parse(path);
         let (_, origin) = empty_tables.iter().find(|(key, _)| key.is_in(&section))?;
-        let is_set = entries.iter().any(|it| it.key.is_in(&section) && !it.is_blank_variable());
+        let is_set =
+            entries.iter().any(|entry| entry.key.is_in(&section) && !entry.is_blank_variable());
         (!is_set).then(|| {
             format!(
                 "{origin}: `{path}` is empty, and the server would run without this protection; set {needed}, or \
@@ -271,7 +274,7 @@ fn ignored_tables(
 ) -> Vec<String> {
     let is_ignored = |(key, _): &&(SettingKey, Origin)| {
         sections.iter().any(|section| key.is_in(section) && key != section)
-            && !entries.iter().any(|it| it.key.is_in(key) && !it.is_blank_variable())
+            && !entries.iter().any(|entry| entry.key.is_in(key) && !entry.is_blank_variable())
     };
     let warning = |(key, origin): &(SettingKey, Origin)| {
         format!(

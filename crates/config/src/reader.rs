@@ -85,12 +85,17 @@ impl<'a> SettingReader<'a> {
         };
         let mut all = Vec::<&SourceEntry>::new();
         for entry in self.entries.iter().filter(counts) {
-            all.insert(all.partition_point(|it| it.origin.rank() >= entry.origin.rank()), entry);
+            all.insert(
+                all.partition_point(|other| other.origin.rank() >= entry.origin.rank()),
+                entry,
+            );
         }
         let (first, others) = all.split_first()?;
         let (rivals, overridden): (Vec<&SourceEntry>, _) =
             others.iter().copied().partition(|other| other.origin.rank() == first.origin.rank());
-        for rival in rivals.iter().filter(|it| it.key != first.key || it.value != first.value) {
+        for rival in
+            rivals.iter().filter(|rival| rival.key != first.key || rival.value != first.value)
+        {
             let first = &first.origin;
             let rival = &rival.origin;
             self.faults
@@ -107,7 +112,10 @@ impl<'a> SettingReader<'a> {
             path: key.to_string(),
             value: Some(shown(first)),
             origin: Some(first.origin.clone()),
-            overridden: overridden.iter().map(|it| (it.origin.clone(), shown(it))).collect(),
+            overridden: overridden
+                .iter()
+                .map(|entry| (entry.origin.clone(), shown(entry)))
+                .collect(),
         });
         let mut entry = SourceEntry { key: key.clone(), ..SourceEntry::clone(first) };
         if is_file(first) {
@@ -193,7 +201,7 @@ impl ValueKind {
         let text = trimmed(&text);
         match self {
             Self::Number(min, max)
-                if !text.parse().is_ok_and(|it: u64| (min..=max).contains(&it)) =>
+                if !text.parse().is_ok_and(|number: u64| (min..=max).contains(&number)) =>
             {
                 Err(format!("it must be a whole number from {min} to {max}"))
             }

@@ -54,7 +54,8 @@ pub(crate) fn check<T: DeserializeOwned>(
         read_once::<T>(&mut trial, key).is_some()
     };
     let ignored = reader.untyped.keys.iter().filter(is_ignored);
-    let entries = ignored.flat_map(|key| reader.entries.iter().filter(move |it| it.key == *key));
+    let entries =
+        ignored.flat_map(|key| reader.entries.iter().filter(move |entry| entry.key == *key));
     let warning = |SourceEntry { key, origin, .. }: &SourceEntry| {
         format!(
             "{origin}: `{key}` has no effect; remove it, or write the exact name of a field, with each `_`"
@@ -126,8 +127,9 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
             }
             (Error::Invalid(why) | Error::Mistyped { why, .. }, None) => {
                 let mut listed = self.reader.listing.iter();
-                let has_secret =
-                    listed.any(|it| it.is_hidden() && SettingKey::parse(&it.path).is_in(key));
+                let has_secret = listed.any(|setting| {
+                    setting.is_hidden() && SettingKey::parse(&setting.path).is_in(key)
+                });
                 let why = if has_secret { "its type does not accept its values" } else { why };
                 self.reader.faults.push(format!("`{key}` is invalid: {why}"));
             }
@@ -165,9 +167,12 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
     fn reject_merged_keys(&mut self) {
         let mut seen: Vec<(SettingKey, &String)> = Vec::new();
         let entries = self.reader.entries;
-        for SourceEntry { key, origin, .. } in entries.iter().filter(|it| it.key.is_in(&self.key)) {
+        for SourceEntry { key, origin, .. } in
+            entries.iter().filter(|entry| entry.key.is_in(&self.key))
+        {
             let Some(name) = key.names.get(self.key.names.len()) else { continue };
-            if !matches!(origin, crate::Origin::File(..)) || seen.iter().any(|(_, it)| *it == name)
+            if !matches!(origin, crate::Origin::File(..))
+                || seen.iter().any(|(_, known)| *known == name)
             {
                 continue;
             }

@@ -141,7 +141,7 @@ impl AnySetting {
 /// Appends the file lines or variables that set `settings` to the text of an error.
 pub fn with_origins(text: impl fmt::Display, settings: &[&AnySetting]) -> String {
     let mut origins: Vec<_> =
-        settings.iter().filter_map(|it| it.origin()).map(Origin::to_string).collect();
+        settings.iter().filter_map(|setting| setting.origin()).map(Origin::to_string).collect();
     origins.dedup();
     if origins.is_empty() { text.to_string() } else { format!("{text} ({})", origins.join(", ")) }
 }

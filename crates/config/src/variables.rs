@@ -92,7 +92,8 @@ pub(crate) fn misspellings_of_settings(
     known: &[SettingKey],
 ) -> Vec<String> {
     let framework = SETTINGS.all().into_iter();
-    let framework = framework.map(|it| (SettingKey::parse(it.path()), it.variable().to_owned()));
+    let framework =
+        framework.map(|setting| (SettingKey::parse(setting.path()), setting.variable().to_owned()));
     let all = framework.chain(known.iter().map(|key| (key.clone(), key.variable())));
     let is_unset = |(key, _): &(SettingKey, String)| {
         let of_file = key.of_file();
@@ -110,10 +111,10 @@ pub(crate) fn misspellings_of_settings(
     let error = |(name, _): (&String, _)| {
         let folded = folded_name(name);
         let Spellings { key, variable, .. } = match folded.strip_prefix("catga") {
-            Some(rest) => {
-                unset.iter().find(|it| rest == it.folded_variable || rest == it.folded_key)?
-            }
-            None => unset.iter().find(|it| it.is_near(&folded))?,
+            Some(rest) => unset
+                .iter()
+                .find(|setting| rest == setting.folded_variable || rest == setting.folded_key)?,
+            None => unset.iter().find(|setting| setting.is_near(&folded))?,
         };
         Some(without_effect(name, &format!("to set `{key}`, name it {variable}")))
     };
@@ -176,6 +177,7 @@ fn nested(name: &str, sections: &[SettingKey]) -> Option<SettingKey> {
     let path = name.strip_prefix("catga__");
     let key =
         path.unwrap_or(&name).split("__").fold(SettingKey::default(), |key, name| key.child(name));
-    let is_in_section = key.names.len() > 1 && sections.iter().any(|it| key.is_in(&it.root()));
+    let is_in_section =
+        key.names.len() > 1 && sections.iter().any(|section| key.is_in(&section.root()));
     (path.is_some() || is_in_section).then_some(key)
 }

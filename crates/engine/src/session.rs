@@ -102,7 +102,8 @@ impl Session {
     /// Keeps the sequences that the mark is about to pass. Returns how far it may be raised.
     fn keep(&mut self, low_water: u64, kept: &[u64], time_ms: u64, limits: &Limits) -> u64 {
         let passed = self.low_water..low_water;
-        let passed: BTreeSet<u64> = kept.iter().copied().filter(|it| passed.contains(it)).collect();
+        let passed: BTreeSet<u64> =
+            kept.iter().copied().filter(|number| passed.contains(number)).collect();
         // Without a retention time, no sequence is kept.
         if passed.is_empty() || limits.kept_retention_ms == 0 {
             return low_water;

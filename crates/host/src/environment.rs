@@ -178,7 +178,7 @@ impl Environment {
         name: &'static str,
         expected: &'static str,
     ) -> Result<Option<Duration>, VariableError> {
-        Ok(self.parse::<FlexibleDuration>(name, expected)?.map(|it| it.0))
+        Ok(self.parse::<FlexibleDuration>(name, expected)?.map(|duration| duration.0))
     }
 
     /// The items of a variable, which are separated by commas, blanks or line ends.

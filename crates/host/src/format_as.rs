@@ -1,6 +1,6 @@
 //! `Display` and `Debug` that consist of one format string.
 
-/// Implements a formatting trait, as in `format_as!(Display for Queue, |it| "queue {}", it.name)`.
+/// Implements a formatting trait, as in `format_as!(Display for Queue, |queue| "queue {}", queue.name)`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! format_as {
@@ -18,8 +18,8 @@ macro_rules! format_as {
 mod tests {
     struct Queue(u8);
 
-    format_as!(Display for Queue, |it| "queue {}", it.0);
-    format_as!(Debug for Queue, |it| "Queue({it})");
+    format_as!(Display for Queue, |queue| "queue {}", queue.0);
+    format_as!(Debug for Queue, |queue| "Queue({queue})");
 
     #[test]
     fn arguments_and_format_string_see_the_value() {

@@ -58,7 +58,7 @@ impl MachineCheck {
     }
 }
 
-crate::format_as!(Display for MachineCheck, |it| "{}: {}", it.about, it.found);
+crate::format_as!(Display for MachineCheck, |check| "{}: {}", check.about, check.found);
 
 /// Runs all checks. They change nothing.
 pub(crate) async fn check(needs: MachineNeeds) -> Vec<MachineCheck> {

@@ -114,7 +114,10 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
 /// # Errors
 /// As for [`read_certificates`].
 pub fn read_certificates_text(path: &Path) -> Result<String, String> {
-    Ok(read_certificates(path)?.iter().map(|it| block("CERTIFICATE", it)).collect())
+    Ok(read_certificates(path)?
+        .iter()
+        .map(|certificate| block("CERTIFICATE", certificate))
+        .collect())
 }
 
 /// Reads the first private key of the file at `path`, and returns it as plain PEM for other libraries. Blocks.

@@ -50,8 +50,8 @@ impl Connector {
         work: impl FnOnce(&Self) -> Result<T, String> + Send + 'static,
     ) -> Result<T, Unavailable> {
         let (tx, rx) = oneshot::channel();
-        Self::spawn("kafka-connect", &topic.cluster, &topic.name, move |it| {
-            drop(tx.send(work(&it)))
+        Self::spawn("kafka-connect", &topic.cluster, &topic.name, move |client| {
+            drop(tx.send(work(&client)))
         })?;
         rx.await.map_err(|_| stopped())?.map_err(Unavailable::new)
     }

@@ -104,7 +104,8 @@ impl ClientContext for Context {
 
     fn stats(&self, statistics: Statistics) {
         let partitions = statistics.topics.into_values().flat_map(|topic| topic.partitions);
-        let positions = partitions.map(|(number, it)| (number, it.next_offset)).collect();
+        let positions =
+            partitions.map(|(number, partition)| (number, partition.next_offset)).collect();
         let mut heard = self.heard.lock();
         heard.events = heard.events + 1;
         heard.positions = positions;

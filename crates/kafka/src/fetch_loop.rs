@@ -111,12 +111,13 @@ pub(crate) fn run(
             }
             Ok(Request::Release(number)) => {
                 // A failure repeats at the next assignment.
-                let _ =
-                    partitions.get_mut(&number).map(|it| it.release(&consumer, (topic, number)));
+                let _ = partitions
+                    .get_mut(&number)
+                    .map(|partition| partition.release(&consumer, (topic, number)));
                 number
             }
             Ok(Request::Next(number, reader)) => {
-                partitions.entry(number).and_modify(|it| it.reader = Some(reader));
+                partitions.entry(number).and_modify(|partition| partition.reader = Some(reader));
                 number
             }
             Ok(Request::Ready(number)) => number,
@@ -126,7 +127,7 @@ pub(crate) fn run(
                 continue;
             }
         };
-        partitions.entry(number).and_modify(|it| it.answer(&consumer));
+        partitions.entry(number).and_modify(|partition| partition.answer(&consumer));
     }
 }
 

@@ -40,9 +40,13 @@ pub(crate) struct Claim {
 impl Fetchers {
     pub(crate) fn claim(&self, topic: &KafkaTopic, partition: i32) -> Result<Claim, Unavailable> {
         let mut all = self.0.lock();
-        all.retain(|it| it.upgrade().is_some_and(|it| !it.is_retired.load(Ordering::Relaxed)));
-        let free =
-            all.iter().filter_map(Weak::upgrade).find(|it| it.claimed.lock().insert(partition));
+        all.retain(|weak| {
+            weak.upgrade().is_some_and(|fetcher| !fetcher.is_retired.load(Ordering::Relaxed))
+        });
+        let free = all
+            .iter()
+            .filter_map(Weak::upgrade)
+            .find(|fetcher| fetcher.claimed.lock().insert(partition));
         let fetcher = match free {
             Some(fetcher) => fetcher,
             None => {

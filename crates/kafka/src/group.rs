@@ -114,7 +114,7 @@ impl Committer {
         let group = &self.name;
         let topic = &*self.connector.topic;
         let stored = stored(consumer, topic, offsets.keys().copied()).map_err(failed)?;
-        for (partition, other) in stored.iter().filter(|(_, it)| !it.is_ours) {
+        for (partition, other) in stored.iter().filter(|(_, offset)| !offset.is_ours) {
             // Its consumer may be stopped for now, and would then skip records, or repeat them.
             if !self.is_chosen {
                 return Err("the group has the offsets of another consumer: name a group with `KafkaTopic::group`".to_owned());

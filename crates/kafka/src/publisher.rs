@@ -113,7 +113,7 @@ impl Publisher for TopicPublisher {
     ) -> BoxFuture<'a, Vec<PublishResult>> {
         Box::pin(async move {
             self.context.heard.lock().refusal = None;
-            let mut results = join_all(messages.iter().map(|it| self.produce(it))).await;
+            let mut results = join_all(messages.iter().map(|message| self.produce(message))).await;
             // A broker rejects a whole batch, so find its cause by sending each of its records alone.
             for (message, result) in messages.iter().zip(&mut results) {
                 if matches!(result, Err(PublishError::Rejected(_))) && messages.len() > 1 {

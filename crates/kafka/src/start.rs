@@ -37,5 +37,5 @@ fn of_group(connector: &Connector, name: &str, count: usize) -> Result<Vec<u64>,
             "the group `{name}` has no offsets of this topic: correct its name, or remove `from_group`"
         ));
     }
-    Ok(numbers.map(|number| stored.get(&number).map_or(0, |it| it.offset)).collect())
+    Ok(numbers.map(|number| stored.get(&number).map_or(0, |stored| stored.offset)).collect())
 }

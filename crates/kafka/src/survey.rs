@@ -82,7 +82,8 @@ impl Surveyor {
         let asked = Instant::now();
         let mut latest = self.latest.clone();
         let _ = self.wake.try_send(());
-        let fresh = latest.wait_for(|survey| survey.as_ref().is_some_and(|it| it.at >= asked));
+        let fresh =
+            latest.wait_for(|survey| survey.as_ref().is_some_and(|survey| survey.at >= asked));
         fresh.await.ok().and_then(|survey| survey.clone()).ok_or_else(stopped)
     }
 }
@@ -107,7 +108,9 @@ fn survey(connector: &Connector, consumer: &mut Option<Consumer>) -> Result<Part
     // One call for all leaders would fail for all if one is down.
     thread::scope(|scope| {
         let ask = |numbers| offsets(consumer, &connector.topic, numbers);
-        let calls = Vec::from_iter(led.values().map(|it| (it, scope.spawn(move || ask(it)))));
+        let calls = Vec::from_iter(
+            led.values().map(|numbers| (numbers, scope.spawn(move || ask(numbers)))),
+        );
         for (numbers, call) in calls {
             let answer = call.join().unwrap_or_else(|_| Err(stopped().to_string()));
             serve(consumer);
@@ -126,7 +129,7 @@ fn offsets(consumer: &Consumer, topic: &str, numbers: &[i32]) -> Result<Vec<Rang
     let list = |which| -> Result<Vec<u64>, String> {
         let mut list = TopicPartitionList::new();
         for number in numbers {
-            list.add_partition_offset(topic, *number, which).map_err(|it| it.to_string())?;
+            list.add_partition_offset(topic, *number, which).map_err(|error| error.to_string())?;
         }
         let list = consumer.offsets_for_times(list, OFFSETS_TIMEOUT);
         let list = list.map_err(|error| format!("its leader tells no offsets: {error}"))?;

@@ -176,7 +176,8 @@ impl Topic for KafkaTopic {
         Box::pin(async move {
             let Some(witness) = proof::witness(bookmark) else { return Ok(false) };
             let found = first_bookmark(self, partition, witness..bookmark.offset).await?;
-            let compared = found.map(|it| proof::compare(bookmark, it.offset - 1, it.proof));
+            let compared =
+                found.map(|found| proof::compare(bookmark, found.offset - 1, found.proof));
             Ok(compared == Some(Comparison::Same))
         })
     }
@@ -194,7 +195,7 @@ impl Topic for KafkaTopic {
                 .ok()
         };
         if self.inbox.is_some()
-            && let Some(number) = number_of(partition).and_then(|it| i32::try_from(it).ok())
+            && let Some(number) = number_of(partition).and_then(|number| i32::try_from(number).ok())
             && let Some(group) = self.clients.group.get_or_init(start)
         {
             group.set(number, offset);
@@ -212,6 +213,6 @@ impl From<KafkaTopic> for Source {
     }
 }
 
-catga_host::format_as!(Display for KafkaTopic, |it| "topic {} at {}", it.name, it.cluster);
+catga_host::format_as!(Display for KafkaTopic, |topic| "topic {} at {}", topic.name, topic.cluster);
 
-catga_host::format_as!(Debug for KafkaTopic, |it| "KafkaTopic({it})");
+catga_host::format_as!(Debug for KafkaTopic, |topic| "KafkaTopic({topic})");

@@ -124,7 +124,8 @@ fn parse_url(text: &str) -> Result<ConnectionString, String> {
     };
     let kept = Vec::from_iter(options.split('&').filter(|option| is_for_driver(option)));
     parse(&kept).map_err(|why| {
-        let cause = (0..kept.len()).find(|last| parse(&kept[..=*last]).is_err_and(|it| it == why));
+        let cause =
+            (0..kept.len()).find(|last| parse(&kept[..=*last]).is_err_and(|error| error == why));
         match cause.and_then(|index| kept[index].split_once('=')) {
             _ if options.contains('@') => FORM.to_owned(),
             // The driver tells only an offset, and may suggest the very name that it refuses.
@@ -140,11 +141,11 @@ fn parse_url(text: &str) -> Result<ConnectionString, String> {
 /// Warns of an option that is ignored.
 fn is_for_driver(option: &str) -> bool {
     let name = option.split('=').next().unwrap_or_default();
-    if let Some(name) = IGNORED.iter().find(|it| it.eq_ignore_ascii_case(name)) {
+    if let Some(name) = IGNORED.iter().find(|ignored| ignored.eq_ignore_ascii_case(name)) {
         tracing::warn!("the option `{name}` in the URL of MongoDB has no effect");
         return false;
     }
-    !DEFAULTS.iter().any(|it| it.eq_ignore_ascii_case(option))
+    !DEFAULTS.iter().any(|default| default.eq_ignore_ascii_case(option))
 }
 
 impl fmt::Display for Location {
@@ -158,7 +159,7 @@ impl fmt::Display for Location {
     }
 }
 
-catga_host::format_as!(Debug for Location, |it| "{it}");
+catga_host::format_as!(Debug for Location, |location| "{location}");
 
 #[cfg(test)]
 mod tests {

@@ -52,7 +52,7 @@ impl Server {
             return Ok(database.clone());
         }
         let started = Box::pin(self.start()).await;
-        *database = started.as_ref().ok().map(|it| (it.clone(), Instant::now()));
+        *database = started.as_ref().ok().map(|database| (database.clone(), Instant::now()));
         started.map_err(|error| {
             let location = &self.location;
 let why = reason(&error);
@@ -85,7 +85,7 @@ let why = reason(&error);
         // The log decides what to repeat: an error of a second attempt would hide that the first one may have counted.
         options.retry_writes = Some(false);
         options.retry_reads = Some(false);
-        let selection = options.server_selection_timeout.filter(|it| !it.is_zero());
+        let selection = options.server_selection_timeout.filter(|timeout| !timeout.is_zero());
         let selection = selection.unwrap_or(SELECTION_TIMEOUT);
         options.server_selection_timeout = Some(selection.min(SELECTION_TIMEOUT));
         options.connect_timeout.get_or_insert(ANSWER_TIMEOUT);

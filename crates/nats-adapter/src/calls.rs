@@ -160,7 +160,7 @@ impl NatsCalls {
             return Err(CallError::NotSent(self.unreachable(why)));
         }
         if let Some(error) =
-            link.denials().borrow().of_subscription().filter(|it| wire::names_inbox(it))
+            link.denials().borrow().of_subscription().filter(|denial| wire::names_inbox(denial))
         {
             return Err(CallError::NotSent(self.denied(error)));
         }
@@ -342,10 +342,10 @@ impl CallTransport for NatsCalls {
 }
 
 catga_host::format_as!(
-    Display for NatsCalls, |it| "NATS at {} as `{}`", it.shared.options, it.shared.application
+    Display for NatsCalls, |calls| "NATS at {} as `{}`", calls.shared.options, calls.shared.application
 );
 
-catga_host::format_as!(Debug for NatsCalls, |it| "NatsCalls({it})");
+catga_host::format_as!(Debug for NatsCalls, |calls| "NatsCalls({calls})");
 
 #[cfg(test)]
 mod tests {

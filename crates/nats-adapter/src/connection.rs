@@ -124,4 +124,4 @@ fn failed(error: JoinError) -> StoreError {
     StoreError::Unavailable(format!("the NATS client failed: {error}"))
 }
 
-catga_host::format_as!(Debug for NatsConnection, |it| "NatsConnection({})", it.options());
+catga_host::format_as!(Debug for NatsConnection, |connection| "NatsConnection({})", connection.options());

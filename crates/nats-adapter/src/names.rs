@@ -64,7 +64,7 @@ impl Application {
     }
 }
 
-catga_host::format_as!(Display for Application, |it| "{}", it.0);
+catga_host::format_as!(Display for Application, |application| "{}", application.0);
 
 /// Writes `address` as two tokens of a subject.
 pub(crate) fn write_address(address: &Address) -> String {

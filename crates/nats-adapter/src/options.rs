@@ -211,7 +211,7 @@ impl fmt::Display for NatsOptions {
 }
 
 // Without credentials.
-catga_host::format_as!(Debug for NatsOptions, |it| "NatsOptions({it})");
+catga_host::format_as!(Debug for NatsOptions, |options| "NatsOptions({options})");
 
 #[cfg(test)]
 mod tests {

@@ -59,7 +59,8 @@ impl Location {
         let warnings = unsupported::check(given)?;
         // Errors show both.
         for name in ["user", "dbname"] {
-            if given.text(name)?.is_some_and(|it| it.to_ascii_lowercase().contains("password=")) {
+            if given.text(name)?.is_some_and(|text| text.to_ascii_lowercase().contains("password="))
+            {
                 return Err(
                     given.wrong(name, "has a password in it: separate parameters by blanks")
                 );
@@ -115,6 +116,6 @@ fn login(given: &Parameters, user: &str, database: &str) -> Result<Config, Strin
     Ok(login)
 }
 
-catga_host::format_as!(Display for Location, |it| "{}", it.name);
+catga_host::format_as!(Display for Location, |location| "{}", location.name);
 
-catga_host::format_as!(Debug for Location, |it| "{}", it.name);
+catga_host::format_as!(Debug for Location, |location| "{}", location.name);

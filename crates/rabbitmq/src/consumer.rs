@@ -68,7 +68,11 @@ impl QueueConsumer {
             return Ok(None);
         };
         // A message that was copied from a stream to a queue has the header too.
-        if delivered.properties.headers().as_ref().is_some_and(|it| it.contains_key(STREAM_OFFSET))
+        if delivered
+            .properties
+            .headers()
+            .as_ref()
+            .is_some_and(|headers| headers.contains_key(STREAM_OFFSET))
         {
             self.refuse_stream().await?;
         }

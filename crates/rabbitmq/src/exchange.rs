@@ -35,4 +35,4 @@ impl Destination for RabbitExchange {
     }
 }
 
-catga_host::format_as!(Display for RabbitExchange, |it| "exchange {} at {}", it.name, it.server);
+catga_host::format_as!(Display for RabbitExchange, |exchange| "exchange {} at {}", exchange.name, exchange.server);

@@ -96,7 +96,7 @@ impl Frames {
                 let offered = NonZeroU32::new(u32::from_be_bytes([a, b, c, d]));
                 self.frame_max = self.frame_max.into_iter().chain(offered).min();
             }
-            let frame_max = self.frame_max.map_or(usize::MAX, |it| it.get() as usize);
+            let frame_max = self.frame_max.map_or(usize::MAX, |bytes| bytes.get() as usize);
             let repaired = VALUE_BYTES_MAX
                 .into_iter()
                 .map_while(|limit| Repair::payload(kind, &after[..size], limit))

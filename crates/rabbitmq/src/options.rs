@@ -194,7 +194,7 @@ impl fmt::Display for RabbitMq {
     }
 }
 
-catga_host::format_as!(Debug for RabbitMq, |it| "RabbitMq({it})");
+catga_host::format_as!(Debug for RabbitMq, |rabbit| "RabbitMq({rabbit})");
 
 #[cfg(test)]
 mod tests {

@@ -81,12 +81,13 @@ pub(crate) fn received(properties: &BasicProperties, route: &str, body: Vec<u8>)
         ("correlation-id", properties.correlation_id()),
         ("content-encoding", properties.content_encoding()),
     ];
-    let others = others.into_iter().filter_map(|(name, it)| Some((name.to_owned(), property(it)?)));
+    let others =
+        others.into_iter().filter_map(|(name, value)| Some((name.to_owned(), property(value)?)));
     let mut message = Binding::AMQP.message(headers.chain(others));
     // A copy of an attribute is no header of the producer.
     let attributes = &message.attributes;
     message.headers.retain(|name, value| {
-        name.strip_prefix("ce-").and_then(|it| attributes.get(it)) != Some(value)
+        name.strip_prefix("ce-").and_then(|attribute| attributes.get(attribute)) != Some(value)
     });
     message.id = message.id.take().or_else(|| property(properties.message_id()));
     message.content_type = property(properties.content_type()).or(message.content_type.take());
@@ -117,7 +118,8 @@ fn text(value: &AMQPValue) -> Option<String> {
         }
         AMQPValue::FieldTable(table) => {
             let fields = table.inner().iter();
-            let fields = fields.filter_map(|(name, it)| Some(format!("{name}: {}", text(it)?)));
+            let fields =
+                fields.filter_map(|(name, value)| Some(format!("{name}: {}", text(value)?)));
             format!("{{{}}}", Vec::from_iter(fields).join(", "))
         }
         AMQPValue::Void => return None,

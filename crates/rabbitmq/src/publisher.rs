@@ -48,7 +48,7 @@ impl ChannelPublisher {
             let route = message.route.as_deref().unwrap_or_default();
             let route = self.queue.clone().map_or_else(|| short("its routing key", route), Ok);
             let (route, properties) =
-                match route.and_then(|it| Ok((it, properties(message, frame_max)?))) {
+                match route.and_then(|route| Ok((route, properties(message, frame_max)?))) {
                     Ok(encoded) => encoded,
                     Err(why) => {
                         results[index] = Err(PublishError::Rejected(why));

@@ -57,4 +57,4 @@ impl From<RabbitQueue> for Source {
     }
 }
 
-catga_host::format_as!(Display for RabbitQueue, |it| "queue {} at {}", it.name, it.server);
+catga_host::format_as!(Display for RabbitQueue, |queue| "queue {} at {}", queue.name, queue.server);

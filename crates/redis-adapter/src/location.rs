@@ -51,7 +51,7 @@ impl Location {
     /// When the address is invalid. The error never quotes the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let text = catga_host::trimmed(text);
-        let options = match text.split_once("://").filter(|it| !it.0.contains([',', '='])) {
+        let options = match text.split_once("://").filter(|parts| !parts.0.contains([',', '='])) {
             Some((scheme, rest)) => url::read(scheme, rest),
             None => Options::from_list(text),
         };
@@ -70,4 +70,4 @@ impl fmt::Display for Location {
     }
 }
 
-catga_host::format_as!(Debug for Location, |it| "{it}");
+catga_host::format_as!(Debug for Location, |location| "{location}");

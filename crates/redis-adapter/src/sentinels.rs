@@ -67,7 +67,8 @@ impl Sentinels {
     pub(crate) fn replaced(&self, address: Address) -> impl Future<Output = ()> + use<> {
         let mut view = self.view.subscribe();
         async move {
-            let is_other = |view: &View| view.primary.as_ref().is_some_and(|it| it.0 != address);
+            let is_other =
+                |view: &View| view.primary.as_ref().is_some_and(|primary| primary.0 != address);
             let _ = view.wait_for(is_other).await;
         }
     }
@@ -81,9 +82,9 @@ async fn follow(connector: Arc<Connector>, view: watch::Sender<View>) {
     loop {
         let silent = watch::Sender::new(sentinels.len());
         let round = Round { connector: &connector, service, view: &view, silent };
-        let answers = join_all(sentinels.iter_mut().map(|it| round.ask(it))).await;
+        let answers = join_all(sentinels.iter_mut().map(|sentinel| round.ask(sentinel))).await;
         let known = view.borrow().primary.clone();
-        let asked = Vec::from_iter(sentinels.iter().map(|it| it.address.clone()));
+        let asked = Vec::from_iter(sentinels.iter().map(|sentinel| sentinel.address.clone()));
         learn(&mut sentinels, named, &listed(&answers, &asked, named));
         match choose(&answers, &asked, named, known.as_ref()) {
             Ok(report) => round.publish(report),
@@ -146,24 +147,28 @@ fn choose<'a>(
     known: Option<&(Address, u64)>,
 ) -> Result<&'a Report, StoreError> {
     // Within an epoch, the known primary stays.
-    let rank = |it: &&Report| Reverse((it.epoch, known.is_some_and(|known| known.0 == it.primary)));
-    let failures = Vec::from_iter(answers[..named].iter().filter_map(|it| it.as_ref().err()));
-    let reasons = || Vec::from_iter(failures.iter().map(|it| it.to_string())).join("; ");
+    let rank = |report: &&Report| {
+        Reverse((report.epoch, known.is_some_and(|known| known.0 == report.primary)))
+    };
+    let failures =
+        Vec::from_iter(answers[..named].iter().filter_map(|answer| answer.as_ref().err()));
+    let reasons = || Vec::from_iter(failures.iter().map(|failure| failure.to_string())).join("; ");
     // One name may stand for all sentinels, so the list of a sentinel counts too.
     let is_cut_off = |report: &Report| {
         let group = [&report.others[..], &report.down].concat();
-        let reached = answering(answers, asked).filter(|it| group.contains(it)).count();
+        let reached = answering(answers, asked).filter(|address| group.contains(address)).count();
         failures.len() * 2 >= named || 2 * (reached + 1) <= group.len() + 1
     };
     match (answers.iter().flatten().min_by_key(rank), known) {
         // If most of them say so, the sentinels were set up anew and count from zero.
         (Some(newest), Some((_, epoch))) if newest.epoch < *epoch && is_cut_off(newest) => {
             let why = "the sentinels that answer have missed a failover of Redis: check the network to the others";
-            let others = answers.iter().filter_map(|it| Some(format!("; {}", it.as_ref().err()?)));
+            let others =
+                answers.iter().filter_map(|answer| Some(format!("; {}", answer.as_ref().err()?)));
             Err(StoreError::Unavailable(why.to_owned() + String::from_iter(others).as_str()))
         }
         (Some(newest), _) => Ok(newest),
-        _ if failures.iter().all(|it| matches!(it, StoreError::Unusable(_))) => {
+        _ if failures.iter().all(|failure| matches!(failure, StoreError::Unusable(_))) => {
             Err(StoreError::Unusable(reasons()))
         }
         _ => Err(StoreError::Unavailable(reasons())),
@@ -178,8 +183,9 @@ fn listed(answers: &[Result<Report, StoreError>], asked: &[Address], named: usiz
     };
     if answers[..named].iter().any(Result::is_ok) {
         // The named one may be cut off from the others, and this node not.
-        let is_known =
-            |it: &Address| answers[..named].iter().flatten().any(|own| own.down.contains(it));
+        let is_known = |address: &Address| {
+            answers[..named].iter().flatten().any(|own| own.down.contains(address))
+        };
         return answering(answers, asked)
             .filter(is_known)
             .chain(lists(&answers[..named]))
@@ -196,20 +202,24 @@ fn answering(
     answers: &[Result<Report, StoreError>],
     asked: &[Address],
 ) -> impl Iterator<Item = Address> {
-    asked.iter().zip(answers).filter(|(_, answer)| answer.is_ok()).map(|(it, _)| it.clone())
+    asked
+        .iter()
+        .zip(answers)
+        .filter(|(_, answer)| answer.is_ok())
+        .map(|(address, _)| address.clone())
 }
 
 /// Replaces the sentinels after the first `named` by `others`, keeping their connections.
 fn learn(sentinels: &mut Vec<Sentinel>, named: usize, others: &[Address]) {
     for other in others {
-        if sentinels.iter().all(|it| it.address != *other) {
+        if sentinels.iter().all(|sentinel| sentinel.address != *other) {
             sentinels.push(Sentinel::new(other.clone()));
         }
     }
     let mut index = 0;
-    sentinels.retain(|it| {
+    sentinels.retain(|sentinel| {
         index += 1;
-        index <= named || others.contains(&it.address)
+        index <= named || others.contains(&sentinel.address)
     });
     sentinels.truncate(named + LEARNT_MAX);
 }

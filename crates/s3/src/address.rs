@@ -35,6 +35,8 @@ pub(crate) fn may_have_secret(url: &str) -> bool {
 
 /// True if `text` can name a bucket or a region, which become parts of a URL without encoding.
 pub(crate) fn is_name(text: &str) -> bool {
-    text.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && text.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it))
+    text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text
+            .chars()
+            .all(|character| character.is_ascii_alphanumeric() || "-._".contains(character))
 }

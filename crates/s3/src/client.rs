@@ -129,7 +129,8 @@ impl Client {
             Err(ObjectError::NotFound) => return Err(self.explainer.bucket_taken_for_object()),
             found => found?,
         };
-        let paths = found.objects.into_iter().map(|it| it.location).chain(found.common_prefixes);
+        let paths =
+            found.objects.into_iter().map(|object| object.location).chain(found.common_prefixes);
         // A web console stores a folder as an empty object.
         let paths = paths.filter(|path| *path != dir);
         let mut names: Vec<_> =

@@ -119,7 +119,7 @@ pub(crate) fn other(why: String) -> ObjectError {
 
 /// The status and the body, if the server has answered.
 pub(crate) fn response(error: &object_store::Error) -> Option<(u16, &str)> {
-    let error = chain(error).find_map(|it| it.downcast_ref::<RetryError>())?;
+    let error = chain(error).find_map(|cause| cause.downcast_ref::<RetryError>())?;
     Some((error.status()?.as_u16(), error.body().unwrap_or_default()))
 }
 
@@ -128,7 +128,9 @@ pub(crate) fn summary(status: u16, body: &str, used: &AwsCredential) -> String {
     let secrets = [Some(&used.key_id), Some(&used.secret_key), used.token.as_ref()];
     let mut text = format!("status {status}");
     for part in [element(body, "Code"), element(body, "Message")] {
-        if !part.is_empty() && !secrets.iter().flatten().any(|it| part.contains(it.as_str())) {
+        if !part.is_empty()
+            && !secrets.iter().flatten().any(|secret| part.contains(secret.as_str()))
+        {
             text = format!("{text}, {:.TEXT_CHARS_MAX$}", part.trim_end_matches('.'));
         }
     }
@@ -149,7 +151,7 @@ fn element<'a>(body: &'a str, name: &str) -> &'a str {
 }
 
 fn kind(error: &object_store::Error) -> Option<HttpErrorKind> {
-    chain(error).find_map(|it| it.downcast_ref::<HttpError>()).map(HttpError::kind)
+    chain(error).find_map(|cause| cause.downcast_ref::<HttpError>()).map(HttpError::kind)
 }
 
 fn cause(error: &object_store::Error) -> String {

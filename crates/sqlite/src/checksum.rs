@@ -111,7 +111,7 @@ pub(crate) fn verify(reader: &mut Connection) -> Result<()> {
     let snapshot = reader.transaction()?;
     // One table at a time, since the check of a virtual table also reports mistakes of its folds.
     // That of `sqlite_schema` includes the list of free pages.
-    let tables = columns(&snapshot)?.into_iter().map(|it| it.table);
+    let tables = columns(&snapshot)?.into_iter().map(|columns| columns.table);
     for table in tables.chain(["sqlite_schema".to_owned()]) {
         let check = format!("pragma integrity_check({table})");
         let found: String = snapshot.query_row(&check, [], |row| row.get(0))?;

@@ -34,7 +34,8 @@ impl TableCopies for Sqlite {
         let path = TableFiles::new(place.dir.as_deref().ok_or_else(in_memory)?, place).path();
         // The copy would lose the transactions in its log, or be damaged by those of the former table.
         for database in [copy, &path] {
-            if let Some(log) = Location::File(database.to_owned()).log().filter(|it| it.exists()) {
+            if let Some(log) = Location::File(database.to_owned()).log().filter(|log| log.exists())
+            {
                 let why = "another process has the database open, or the disk is full";
                 return Err(unavailable(&log, &io::Error::other(why)));
             }

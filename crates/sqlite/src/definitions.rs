@@ -31,7 +31,10 @@ impl Definitions {
                 (Some(_), None) => "dropped",
                 (Some(declared), Some(found)) if declared != found => "changed",
                 (None, Some((_, table)))
-                    if self.0.values().any(|it| it.1.eq_ignore_ascii_case(table)) =>
+                    if self
+                        .0
+                        .values()
+                        .any(|definition| definition.1.eq_ignore_ascii_case(table)) =>
                 {
                     "added"
                 }

@@ -21,7 +21,7 @@ impl<'a> Statements<'a> {
     }
 
     pub(crate) fn run(&mut self, statement: &Statement) -> Result<()> {
-        let place = match self.used.iter().position(|it| std::ptr::eq(it.0, statement.sql)) {
+        let place = match self.used.iter().position(|used| std::ptr::eq(used.0, statement.sql)) {
             Some(place) => place,
             None => self.prepare(statement.sql)?,
         };

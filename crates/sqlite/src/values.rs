@@ -23,7 +23,7 @@ impl Placeholders {
     /// Binds `values` to the placeholders of `statement`: the first one to `$1`.
     pub(crate) fn bind(&self, statement: &mut Statement<'_>, values: &[SqlValue]) -> Result<()> {
         for (index, value_index) in (1..).zip(&self.0) {
-            let Some(value) = value_index.and_then(|it| values.get(it)) else {
+            let Some(value) = value_index.and_then(|index| values.get(index)) else {
                 let name = statement.parameter_name(index).unwrap_or("?");
                 let message =
                     format!("the placeholder `{name}` has no value: `$1` is the first one");
@@ -37,7 +37,8 @@ impl Placeholders {
 
 /// Refuses `NaN`, which SQLite would store as null.
 pub(crate) fn check_storable(values: &[SqlValue]) -> Result<()> {
-    let nan = values.iter().position(|it| matches!(it, SqlValue::Real(it) if it.is_nan()));
+    let nan =
+        values.iter().position(|value| matches!(value, SqlValue::Real(real) if real.is_nan()));
     let Some(index) = nan else { return Ok(()) };
     let message = format!("SQLite cannot store NaN: pass `None` or a number as `${}`", index + 1);
     Err(Error::ToSqlConversionFailure(message.into()))
@@ -76,7 +77,8 @@ fn with_text(sql: &str, number: usize, text: &str) -> String {
         let end = start + placeholder.len();
         let before = sql[..start].trim_end();
         let after = sql[end..].trim_start();
-        if before.ends_with(['(', ',']) && [",", ")", "as"].iter().any(|it| after.starts_with(it)) {
+        if before.ends_with(['(', ',']) && [",", ")", "as"].iter().any(|end| after.starts_with(end))
+        {
             replaced.replace_range(start..end, &format!("'{text}'"));
         }
     }

@@ -136,7 +136,9 @@ impl AttachAttempt {
         let end = self.window.end().place;
         for place in end.max(ends.first)..=ends.last.min(end + 1) {
             let Record { hash, header, .. } = self.record_at(place).await?;
-            if hash == self.last_counted || header.is_some_and(|it| it.after == self.last_counted) {
+            if hash == self.last_counted
+                || header.is_some_and(|header| header.after == self.last_counted)
+            {
                 return Ok(());
             }
         }

@@ -213,7 +213,7 @@ impl DataDir {
             match read_whole(&*self.files, path, FileKind::Bookmark) {
                 Ok(Some((LAYOUT, payload))) => {
                     if let Some(found) =
-                        Bookmark::decode(payload).filter(|it| it.applied <= applied)
+                        Bookmark::decode(payload).filter(|bookmark| bookmark.applied <= applied)
                     {
                         return Ok(Some(found));
                     }

@@ -316,7 +316,8 @@ impl Log for TapeLog {
         let space = self.shared.view().space;
         let kib = |bytes: u64| (bytes >> 10) as usize;
         held.extend(
-            space.map(|it| FillLevel::new("KiB in the store", kib(it.used), kib(it.limit))),
+            space
+                .map(|space| FillLevel::new("KiB in the store", kib(space.used), kib(space.limit))),
         );
         held
     }

@@ -79,8 +79,11 @@ impl Peers {
     /// The process of the node `name`. A leader is known from its claim before it has answered.
     fn resolve(&self, name: &NodeName) -> Option<Address> {
         let view = self.0.view();
-        let leader =
-            view.cursor.leader.as_ref().filter(|it| it.name == *name && !view.is_leader_gone);
+        let leader = view
+            .cursor
+            .leader
+            .as_ref()
+            .filter(|leader| leader.name == *name && !view.is_leader_gone);
         let leader = leader.cloned();
         drop(view);
         leader.or_else(|| self.0.members.lock().resolve(name).cloned())

@@ -38,7 +38,7 @@ pub(crate) async fn refill(shared: &TapeShared, dir: &DataDir) -> Result<(), Fau
     };
     let backup = newest(shared, backups).map_err(failed)?;
     let bookmark = backup.as_ref().and_then(WholeBackup::bookmark).and_then(Bookmark::decode);
-    match backup.zip(bookmark.filter(|it| it.cursor.at.place + 1 >= first)) {
+    match backup.zip(bookmark.filter(|bookmark| bookmark.cursor.at.place + 1 >= first)) {
         Some((backup, bookmark)) => {
             let number = backup.backup().number;
             tracing::info!(%node, %from, number, "filling the empty data directory from a backup");

@@ -98,7 +98,8 @@ impl Tracer {
 
     /// The tracer in the subscriber of this thread.
     pub(crate) fn current() -> Option<Self> {
-        let tracer = tracing::dispatcher::get_default(|it| it.downcast_ref::<Self>().cloned())?;
+        let tracer =
+            tracing::dispatcher::get_default(|dispatch| dispatch.downcast_ref::<Self>().cloned())?;
         let SharedTracer { exporter, notices, warned, .. } = &*tracer.0;
         warned.call_once(|| {
             notices.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));

@@ -120,7 +120,9 @@ impl OutboundLink {
             let handled = match frame.header.kind {
                 FrameType::Response | FrameType::Failure => reassembler
                     .add(frame)
-                    .and_then(|message| message.map_or(Ok(()), |it| self.calls.lock().complete(it)))
+                    .and_then(|message| {
+                        message.map_or(Ok(()), |response| self.calls.lock().complete(response))
+                    })
                     .map_err(DisconnectReason::ProtocolViolation),
                 _ => keepalive.handle(&frame),
             };

@@ -22,4 +22,4 @@ impl Protocol {
     }
 }
 
-catga_host::format_as!(Display for Protocol, |it| "{}.{}", it.major, it.minor);
+catga_host::format_as!(Display for Protocol, |protocol| "{}.{}", protocol.major, protocol.minor);

@@ -31,7 +31,7 @@ impl MemoryQueue {
 
 impl Destination for MemoryQueue {
     fn connect(&self) -> BoxFuture<'_, Result<Box<dyn Publisher>, Unavailable>> {
-        Box::pin(ready(self.broker.connect(&self.name).map(|it| Box::new(it) as _)))
+        Box::pin(ready(self.broker.connect(&self.name).map(|connection| Box::new(connection) as _)))
     }
 }
 
@@ -63,4 +63,4 @@ impl From<MemoryQueue> for Source {
     }
 }
 
-catga_host::format_as!(Display for MemoryQueue, |it| "{} in memory", it.name);
+catga_host::format_as!(Display for MemoryQueue, |queue| "{} in memory", queue.name);

@@ -29,7 +29,7 @@ impl MemoryTopic {
 
 impl Destination for MemoryTopic {
     fn connect(&self) -> BoxFuture<'_, Result<Box<dyn Publisher>, Unavailable>> {
-        Box::pin(ready(self.broker.connect(&self.name).map(|it| Box::new(it) as _)))
+        Box::pin(ready(self.broker.connect(&self.name).map(|connection| Box::new(connection) as _)))
     }
 }
 
@@ -61,4 +61,4 @@ impl From<MemoryTopic> for Source {
     }
 }
 
-catga_host::format_as!(Display for MemoryTopic, |it| "{} in memory", it.name);
+catga_host::format_as!(Display for MemoryTopic, |topic| "{} in memory", topic.name);

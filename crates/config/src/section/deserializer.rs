@@ -53,7 +53,7 @@ impl SettingDeserializer<'_, '_> {
         if !self.has_value() {
             let mut items = Vec::new();
             for key in self.children().into_iter().filter(|key| index(key).is_some()) {
-                items.insert(items.partition_point(|it| index(it) <= index(&key)), key);
+                items.insert(items.partition_point(|item| index(item) <= index(&key)), key);
             }
             return Ok(items.into_iter().map(Child::at).collect());
         }
@@ -160,7 +160,10 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
             // An item of a list is listed before its type is known.
             let path = self.key.to_string();
             let listing = &mut self.reader.listing;
-            listing.iter_mut().filter(|it| it.path == path).for_each(crate::ListedSetting::hide);
+            listing
+                .iter_mut()
+                .filter(|setting| setting.path == path)
+                .for_each(crate::ListedSetting::hide);
         }
         visitor.visit_newtype_struct(self)
     }

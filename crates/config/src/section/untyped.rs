@@ -52,12 +52,14 @@ impl ValueType {
 
 impl UntypedValues {
     pub(super) fn type_of(&self, text: &UntypedText) -> Option<ValueType> {
-        self.types.iter().find(|(it, _)| it == text).map(|(_, wanted)| *wanted)
+        self.types.iter().find(|(known, _)| known == text).map(|(_, wanted)| *wanted)
     }
 
     /// Notes the type of the text at `address`.
     pub(super) fn learn(&mut self, address: usize, wanted: ValueType) {
-        let Some((text, _)) = self.texts.iter().rfind(|(_, it)| *it == address) else { return };
+        let Some((text, _)) = self.texts.iter().rfind(|(_, known)| *known == address) else {
+            return;
+        };
         // An item has no commas left, so it would be a list of itself.
         if self.type_of(text).is_none() && !(text.is_item && wanted == ValueType::List) {
             self.types.push((text.clone(), wanted));

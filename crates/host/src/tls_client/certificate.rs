@@ -38,7 +38,7 @@ impl<'a> Certificate<'a> {
         let signature = &self.0.signature_value.data;
         // rustls names an algorithm by its bytes, which follow the signed part.
         let algorithm = content(self.0.as_raw()).strip_prefix(signed).map(content);
-        let named = algorithms.iter().filter(|it| Some(&*it.signature_alg_id()) == algorithm);
+        let named = algorithms.iter().filter(|known| Some(&*known.signature_alg_id()) == algorithm);
         *ca.subject == *content(self.0.issuer.as_raw())
             && has_signed(&ca.subject_public_key_info, named, signed, signature)
     }

@@ -56,9 +56,9 @@ pub(super) fn refusal(why: String) -> Error {
 
 struct Refusal(String);
 
-crate::format_as!(Display for Refusal, |it| "{}", it.0);
+crate::format_as!(Display for Refusal, |refusal| "{}", refusal.0);
 
 // rustls shows it by `Debug`.
-crate::format_as!(Debug for Refusal, |it| "{it}");
+crate::format_as!(Debug for Refusal, |refusal| "{refusal}");
 
 impl error::Error for Refusal {}

@@ -42,7 +42,7 @@ impl ServerCertVerifier for Verifier {
         let Some(certificate) = of_version_1(der) else {
             return verify_tls12_signature(message, der, signed, &self.algorithms);
         };
-        let schemes = self.algorithms.mapping.iter().filter(|(it, _)| *it == signed.scheme);
+        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
         if has_signed(content(certificate.key()), algorithms, message, signed.signature()) {
             Ok(HandshakeSignatureValid::assertion())

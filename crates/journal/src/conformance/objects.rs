@@ -29,7 +29,8 @@ async fn check(objects: &dyn Objects) -> Result<(), ObjectError> {
     require(objects.list("")? == ["a", "ab"], "2: a list has objects and folders")?;
     require(objects.list("a")? == ["x", "y"], "2: a list is sorted, and has no prefix")?;
 
-    let mut running: Vec<_> = (0..4).map(|it| (it, objects.create("c", vec![it].into()))).collect();
+    let mut running: Vec<_> =
+        (0..4).map(|racer| (racer, objects.create("c", vec![racer].into()))).collect();
     let mut winners = Vec::new();
     poll_fn(|cx| {
         running.retain_mut(|(writer, call)| {

@@ -247,7 +247,9 @@ impl Batcher {
     /// and conditions do not cover what a handler has read from a view.
     fn reject_other_terms(&mut self) {
         let term = self.log.term();
-        for queued in self.waiting.extract_if(.., |it| it.term.is_some_and(|own| own != term)) {
+        for queued in
+            self.waiting.extract_if(.., |queued| queued.term.is_some_and(|own| own != term))
+        {
             let _ = queued.sender.send(Err(faults::other_term(term)));
         }
     }

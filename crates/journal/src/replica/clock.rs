@@ -114,7 +114,8 @@ impl EntryClock {
     /// ones may follow it. Timers from a clock that lags would fire early.
     pub(super) fn entry_applied(&self, entry: &Entry, is_proposed: bool, time_ms: u64) {
         let mut state = self.state.lock();
-        let doubtful = state.doubtful.iter().position(|it| *it == (entry.elapsed_ms, entry.wall));
+        let doubtful =
+            state.doubtful.iter().position(|times| *times == (entry.elapsed_ms, entry.wall));
         if !is_proposed && doubtful.is_none() {
             drop(state);
             return self.reset(time_ms);

@@ -275,7 +275,9 @@ pub(super) fn may_replace(
     let is_earlier =
         own.first().is_some_and(|own| own.first == first && own.generation < generation)
             && own.last().is_some_and(|own| own.last == last);
-    shared.read(|state| is_earlier && state.frozen.iter().all(|it| it.offset().0 >= generation))
+    shared.read(|state| {
+        is_earlier && state.frozen.iter().all(|history| history.offset().0 >= generation)
+    })
 }
 
 /// The newest request for the segment that begins or began at the offset `first`, and its generation.
@@ -285,7 +287,7 @@ pub(super) fn request_of(
 ) -> Result<Option<(CompactionRequest, u64)>, Fault> {
     loop {
         let head = reads::record(shared, &CompactionRequest::key(first))?;
-        match head.and_then(|it| Some((CompactionRequest::decode(&it.value)?, it.offset.0))) {
+        match head.and_then(|head| Some((CompactionRequest::decode(&head.value)?, head.offset.0))) {
             // The merged segment may have a later request.
             Some((merge, _)) if merge.first < first => first = merge.first,
             request => return Ok(request),

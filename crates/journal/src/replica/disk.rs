@@ -280,7 +280,8 @@ impl ReplicaDisk {
     /// Notes why a checkpoint cannot be written, or that it was written.
     pub(super) fn set_checkpoint_fault(&self, fault: Option<Fault>) {
         let mut progress = self.progress.lock();
-        progress.lacks_space = fault.as_ref().is_some_and(|it| it.code() == FaultCode::StorageFull);
+        progress.lacks_space =
+            fault.as_ref().is_some_and(|fault| fault.code() == FaultCode::StorageFull);
         self.update_backlog(&progress);
         *self.checkpoint_fault.lock() = fault;
     }

@@ -90,9 +90,9 @@ impl EffectWaiters {
         let mut due = Vec::new();
         // The same id or key with another payload is another command. Its caller learns that
         // from the verdict.
-        let is_due = |it: &EffectWaiter| {
-            it.payload_hash == effect.payload_hash
-                && (it.id == effect.id || (it.key.is_some() && it.key == effect.key))
+        let is_due = |waiter: &EffectWaiter| {
+            waiter.payload_hash == effect.payload_hash
+                && (waiter.id == effect.id || (waiter.key.is_some() && waiter.key == effect.key))
         };
         for hash in hashes(effect.id, effect.key.as_ref()) {
             let Some(tickets) = table.by_hash.get(&hash) else { continue };

@@ -53,7 +53,8 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
         disk.host.sleep(disk.options.scrub_interval).await;
         let mut reported = disk.checkpoints.corrupt_segments().segments();
         reported.extend(disk.scrub.unread.lock().keys().copied());
-        if let Some(&first) = reported.iter().find(|it| **it > rechecked).or(reported.first()) {
+        if let Some(&first) = reported.iter().find(|first| **first > rechecked).or(reported.first())
+        {
             rechecked = first;
             verify_behind(&shared, first).await;
         }
@@ -61,8 +62,9 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
             continue;
         }
         // The state is not held during a pause: its open files would keep their space.
-        let state =
-            shared.durable().map(|it| (it.archive.first_after(scrubbed), it.index.doubts()));
+        let state = shared
+            .durable()
+            .map(|durable| (durable.archive.first_after(scrubbed), durable.index.doubts()));
         let Ok((next, index_doubts)) = state else { return };
         scrubbed = next.unwrap_or(0);
         match next {

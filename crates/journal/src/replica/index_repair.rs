@@ -46,7 +46,9 @@ impl IndexRepair {
 
 /// True while a table of the index is known to be corrupt.
 pub(super) fn is_due(shared: &ReplicaShared) -> bool {
-    shared.state().is_ok_and(|state| state.durable.as_ref().is_some_and(|it| it.index.is_corrupt()))
+    shared
+        .state()
+        .is_ok_and(|state| state.durable.as_ref().is_some_and(|durable| durable.index.is_corrupt()))
 }
 
 /// Why the index degrades the replica, if it does.
@@ -66,7 +68,8 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
     // The index itself is not held during a pause: its open files would keep their space.
     while let Ok(doubts) = shared.durable().map(|durable| durable.index.doubts()) {
         if is_due(&shared) {
-            let rebuilt = behind(&shared, "index-rebuild", |it, disk| Box::pin(rebuild(it, disk)));
+            let rebuilt =
+                behind(&shared, "index-rebuild", |shared, disk| Box::pin(rebuild(shared, disk)));
             let fault = rebuilt.await.err();
             *disk.index_repair.fault.lock() = fault.clone();
             if let Some(fault) = fault {

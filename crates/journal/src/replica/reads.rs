@@ -89,7 +89,11 @@ fn locate(
     if has_effect(&state.history) || state.frozen.iter().any(|frozen| has_effect(frozen)) {
         return Ok(None);
     }
-    if state.durable.as_ref().is_some_and(|it| offset != Offset::ZERO && offset <= it.offset()) {
+    if state
+        .durable
+        .as_ref()
+        .is_some_and(|durable| offset != Offset::ZERO && offset <= durable.offset())
+    {
         return Ok(state.durable.clone());
     }
     let applied = shared.applied.get();
@@ -197,7 +201,9 @@ pub(super) fn stored_page(
             drop(state);
             return Ok(frozen.page(after, filter, limit));
         }
-        if let Some(durable) = state.durable.as_ref().filter(|it| after < it.offset()).cloned() {
+        if let Some(durable) =
+            state.durable.as_ref().filter(|durable| after < durable.offset()).cloned()
+        {
             drop(state);
             return durable.page(shared.incarnation, after, filter, limit);
         }
@@ -226,7 +232,8 @@ pub(super) fn page_before(
         drop(state);
         return without_forgotten(shared, page);
     }
-    let frozen = state.frozen.iter().find(|it| last > it.base() && last <= it.offset());
+    let frozen =
+        state.frozen.iter().find(|history| last > history.base() && last <= history.offset());
     let older = (frozen.cloned(), state.durable.clone());
     drop(state);
     let page = match older {

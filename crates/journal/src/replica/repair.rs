@@ -66,8 +66,8 @@ impl Repairable for ReplicaChunks {
     fn repair(&self, segment: &HistorySegment, length: u64) -> Result<Box<dyn Incoming>, Fault> {
         let shared = self.shared()?;
         let archive = shared.archive()?;
-        let compacted =
-            requested(&shared, &archive, segment.first).filter(|it| it.hash == segment.hash);
+        let compacted = requested(&shared, &archive, segment.first)
+            .filter(|wanted| wanted.hash == segment.hash);
         let name = compacted.map_or(archive.name_of(segment.first), |compacted| compacted.name());
         let repair = ReplacementSegment::begin(&shared.disk()?.checkpoints, name, segment, length);
         let repair = Some(repair.map_err(storage_fault)?);

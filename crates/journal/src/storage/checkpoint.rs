@@ -105,9 +105,10 @@ impl DurableState {
     fn shared_record(&self, offset: Offset) -> Result<Arc<SharedRecord>, Fault> {
         match self.wide_records.get(offset) {
             Some(shared) => Ok(shared),
-            None => {
-                self.decode_shared(offset, self.archive.read(offset).map_err(|it| self.fault(it))?)
-            }
+            None => self.decode_shared(
+                offset,
+                self.archive.read(offset).map_err(|error| self.fault(error))?,
+            ),
         }
     }
 
@@ -120,8 +121,9 @@ impl DurableState {
     ) -> Result<(Vec<RecordedEvent>, Option<u32>), Fault> {
         let offset = scan.next_offset();
         let record = &self.shared_record(offset)?.record;
-        let (places, rest) =
-            next_part((scan, limit), offset, record.links.len(), |it| record.index_and_version(it));
+        let (places, rest) = next_part((scan, limit), offset, record.links.len(), |place| {
+            record.index_and_version(place)
+        });
         let position = Position { incarnation, partition: 0, offset };
         Ok((places.map(|place| record.event(place, position)).collect(), rest))
     }
@@ -264,7 +266,7 @@ impl DurableState {
                 if !walk.wants(offset)
                     && from != WalkFrom::Effect(offset)
                     && let Some(link) =
-                        Record::single_link(&bytes).filter(|it| it.previous < offset)
+                        Record::single_link(&bytes).filter(|link| link.previous < offset)
                 {
                     next = Some(link.previous).filter(|previous| *previous != Offset::ZERO);
                     if !walk.pass(offset, 1, Vec::new()) {

@@ -83,7 +83,11 @@ impl Heads {
     /// Looks up a record in memory. The caller reads the index without the lock.
     pub(crate) fn record(&self, key: &StreamName) -> RecordLookup {
         let frozen = || self.frozen().iter().rev();
-        match self.memtable.record(key).or_else(|| frozen().find_map(|it| it.record(key))) {
+        match self
+            .memtable
+            .record(key)
+            .or_else(|| frozen().find_map(|memtable| memtable.record(key)))
+        {
             Some(head) => RecordLookup::Found(head),
             None => match &self.older {
                 Some(older) => RecordLookup::InIndex(older.index.clone()),

@@ -150,7 +150,8 @@ impl Record {
 
     /// The offset of the last event before this effect, in the stream that has the events at `places`.
     pub(crate) fn before(&self, places: &[u32]) -> Option<Offset> {
-        Some(self.links[*places.first()? as usize].previous).filter(|it| *it != Offset::ZERO)
+        Some(self.links[*places.first()? as usize].previous)
+            .filter(|previous| *previous != Offset::ZERO)
     }
 }
 

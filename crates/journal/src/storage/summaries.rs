@@ -171,7 +171,8 @@ impl<B: Block> Summaries<B> {
     /// The summary that covers `offset`, if there is one.
     fn with(&self, offset: u64) -> Option<Arc<Summary<B>>> {
         let recent = || self.recent.lock();
-        let known = recent().clone().filter(|it| (it.first()..=it.last()).contains(&offset));
+        let known =
+            recent().clone().filter(|summary| (summary.first()..=summary.last()).contains(&offset));
         known.or_else(|| {
             let bound = Span { first: offset, last: u64::MAX, stamp: Some(u64::MAX) };
             let span = *self.ranges().range(..=bound).next_back()?;

@@ -70,7 +70,8 @@ impl Collection {
                 Some(Bson::Array(records)) => records.into_iter().map(bytes).collect(),
                 _ => None::<Vec<_>>,
             };
-            let records = records.filter(|it| span.first + it.len() as u64 == span.last + 1);
+            let records =
+                records.filter(|records| span.first + records.len() as u64 == span.last + 1);
             Ok((span, records.ok_or_else(|| self.connections.foreign())?))
         });
         batches.collect()
@@ -154,7 +155,7 @@ impl Collection {
 }
 
 catga_host::format_as!(
-    Display for Collection, |it| "the collection {} at {}", it.name, it.connections.server.location
+    Display for Collection, |collection| "the collection {} at {}", collection.name, collection.connections.server.location
 );
 
 pub(super) fn binary(bytes: &Bytes) -> Bson {

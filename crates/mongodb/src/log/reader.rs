@@ -118,7 +118,9 @@ impl TapeReader {
                 )));
             }
             let places = span.first..=span.last;
-            self.page.extend(places.zip(records).filter(|it| it.0 >= wanted).map(|it| it.1));
+            self.page.extend(
+                places.zip(records).filter(|placed| placed.0 >= wanted).map(|placed| placed.1),
+            );
             self.previous = Some(span);
             next = span.last + 1;
         }

@@ -29,7 +29,8 @@ impl Settings {
             Err(StoreFailure::Rejected(StoreError::Unusable(_))) => None,
             Err(error) => return Err(error.into()),
         };
-        let syncs = config.as_ref().and_then(|it| it.get("writeConcernMajorityJournalDefault"));
+        let syncs =
+            config.as_ref().and_then(|config| config.get("writeConcernMajorityJournalDefault"));
         if syncs == Some(&Bson::Boolean(false)) {
             return Err(StoreError::Unusable(format!(
                 "MongoDB at {} runs with `writeConcernMajorityJournalDefault: false`, so that a crash may lose \

@@ -133,4 +133,4 @@ impl fmt::Display for MongoStore {
     }
 }
 
-catga_host::format_as!(Debug for MongoStore, |it| "MongoStore({it})");
+catga_host::format_as!(Debug for MongoStore, |store| "MongoStore({store})");

@@ -134,4 +134,4 @@ impl Tape for MongoTape {
     }
 }
 
-catga_host::format_as!(Debug for MongoTape, |it| "MongoTape({})", it.collection);
+catga_host::format_as!(Debug for MongoTape, |tape| "MongoTape({})", tape.collection);

@@ -59,9 +59,10 @@ impl QueueReader {
         let responses = responses.map_err(Unavailable::new)?;
         let losses = connection.link().losses();
         let info = consumer.cached_info().clone();
-        let unreadable = oldest_pending(&info, stored).await.filter(|it| it.breaks_client);
+        let unreadable =
+            oldest_pending(&info, stored).await.filter(|message| message.breaks_client);
         // A reader that was dropped just now may still be handing its message back.
-        let wait = Some(info.config.ack_wait).filter(|it| *it <= ACK_WAIT_MAX).unwrap_or(IDLE);
+        let wait = Some(info.config.ack_wait).filter(|wait| *wait <= ACK_WAIT_MAX).unwrap_or(IDLE);
         let earlier_due =
             (info.num_ack_pending > 0).then(|| Instant::now() + wait + ACK_WAIT_MARGIN);
         let responses = Some(responses);

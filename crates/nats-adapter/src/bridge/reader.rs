@@ -173,8 +173,10 @@ impl StreamReader {
             return self.pass_others().await;
         };
         let messages = messages.ok_or_else(|| Unavailable::new("the consumer has ended"))?;
-        let entries =
-            messages.into_iter().map(|it| consumer.entry(&it.map_err(Unavailable::new)?)).collect();
+        let entries = messages
+            .into_iter()
+            .map(|message| consumer.entry(&message.map_err(Unavailable::new)?))
+            .collect();
         self.accept(entries).await
     }
 
@@ -327,7 +329,10 @@ fn lost() -> Unavailable {
 fn check_filter(filter: &str, stream: &Config) -> Result<(), Unavailable> {
     let has_others =
         stream.mirror.is_some() || stream.sources.is_some() || stream.subject_transform.is_some();
-    if filter.is_empty() || has_others || stream.subjects.iter().any(|it| overlap(it, filter)) {
+    if filter.is_empty()
+        || has_others
+        || stream.subjects.iter().any(|subject| overlap(subject, filter))
+    {
         return Ok(());
     }
     let subjects = stream.subjects.join("`, `");

@@ -87,7 +87,7 @@ impl From<JetStreamStream> for Source {
     }
 }
 
-catga_host::format_as!(Display for JetStreamStream, |it| "stream {} at {}", it.name, it.servers.0);
+catga_host::format_as!(Display for JetStreamStream, |stream| "stream {} at {}", stream.name, stream.servers.0);
 
 #[cfg(test)]
 mod tests {

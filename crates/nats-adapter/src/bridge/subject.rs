@@ -152,5 +152,5 @@ fn headers(message: &BrokerMessage, subject: &str) -> Result<HeaderMap, PublishE
 }
 
 catga_host::format_as!(
-    Display for JetStreamSubject, |it| "subject {} at {}", it.prefix, it.servers.0
+    Display for JetStreamSubject, |subject| "subject {} at {}", subject.prefix, subject.servers.0
 );

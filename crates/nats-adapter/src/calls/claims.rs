@@ -26,7 +26,7 @@ pub(super) async fn send(calls: &NatsCalls, claim: Bytes) -> Result<Option<Bytes
     let pending = pending.map_err(|why| calls.unreachable(why))?;
     let answer = tokio::select! {
         answer = pending.wait(connection.thread(), ANSWER_WAIT) => answer,
-        _ = denials.wait_for(|it| it.has_named(&subject)) => Err(RequestError::NoResponders),
+        _ = denials.wait_for(|denials| denials.has_named(&subject)) => Err(RequestError::NoResponders),
     };
     link.forget_denial_of(&subject);
     match answer {
@@ -37,7 +37,7 @@ pub(super) async fn send(calls: &NatsCalls, claim: Bytes) -> Result<Option<Bytes
 }
 
 pub(super) fn answer(link: &Link, application: &str, claim: Message, handler: &dyn CallHandler) {
-    if let Some(reply) = claim.reply.filter(|it| wire::is_inbox_of(it, application))
+    if let Some(reply) = claim.reply.filter(|reply| wire::is_inbox_of(reply, application))
         && let Some(answer) = handler.answer_claim(&claim.payload)
     {
         // If it cannot be sent, the next claim gets an answer.

@@ -51,13 +51,16 @@ impl LazyConnection {
 
     fn attempt(&self, options: &NatsOptions, inbox_prefix: String) -> Attempt {
         let mut latest = self.attempt.lock();
-        latest
-            .take_if(|it| matches!(it.peek(), Some(Err((at, _))) if at.elapsed() >= FAILURE_KEPT));
+        latest.take_if(
+            |attempt| matches!(attempt.peek(), Some(Err((at, _))) if at.elapsed() >= FAILURE_KEPT),
+        );
         let begin = || {
             let ping_interval = PING_INTERVAL;
             let role = Role { name: "catga calls", inbox_prefix, ping_interval, fails_over: true };
             let open = NatsConnection::open_as(options.clone(), role);
-            open.map(|it| it.map_err(|error| (Instant::now(), error.to_string()))).boxed().shared()
+            open.map(|opened| opened.map_err(|error| (Instant::now(), error.to_string())))
+                .boxed()
+                .shared()
         };
         latest.get_or_insert_with(begin).clone()
     }

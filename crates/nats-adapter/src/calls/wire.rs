@@ -114,7 +114,7 @@ pub(super) fn read_headers(headers: Option<&HeaderMap>) -> Headers {
 
 pub(super) fn read_response(message: Message) -> Result<CallResponse, String> {
     let headers = read_headers(message.headers.as_ref());
-    match headers.get(header::STATUS).and_then(|it| it.parse().ok()) {
+    match headers.get(header::STATUS).and_then(|status| status.parse().ok()) {
         Some(status) => Ok(CallResponse { status, headers, body: message.payload }),
         None => Err(format!("a response without {} is not that of an export", header::STATUS)),
     }
@@ -124,7 +124,8 @@ pub(super) fn read_response(message: Message) -> Result<CallResponse, String> {
 pub(super) fn size(headers: &HeaderMap, body: &[u8]) -> usize {
     let mut bytes = body.len() + if headers.is_empty() { 0 } else { "NATS/1.0\r\n\r\n".len() };
     for (name, values) in headers.iter() {
-        bytes += values.iter().map(|it| header_size(name.as_ref(), it.as_str())).sum::<usize>();
+        bytes +=
+            values.iter().map(|value| header_size(name.as_ref(), value.as_str())).sum::<usize>();
     }
     bytes
 }

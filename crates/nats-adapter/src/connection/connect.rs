@@ -104,8 +104,8 @@ fn sign_in(path: &Path, nonce: &[u8]) -> Result<Auth, StoreError> {
     // The JWT and then the seed, each on one line between two markers.
     let mut values = lines
         .windows(3)
-        .filter(|it| is_marker(it[0]) && is_marker(it[2]))
-        .map(|it| it[1])
+        .filter(|lines| is_marker(lines[0]) && is_marker(lines[2]))
+        .map(|lines| lines[1])
         .filter(|value| !value.is_empty() && !value.contains(' '));
     let jwt = values.next().ok_or_else(|| invalid("it has no JWT of a user"))?;
     let key = values.next().and_then(|seed| KeyPair::from_seed(seed).ok());

@@ -33,7 +33,8 @@ impl Denials {
             return false;
         }
         self.subjects.drain(..self.subjects.len().saturating_sub(BURST.0 as usize));
-        self.subjects.extend(subject_of(&error).map(|it| (Instant::now(), it.to_owned())));
+        self.subjects
+            .extend(subject_of(&error).map(|subject| (Instant::now(), subject.to_owned())));
         self.last = Some((Instant::now(), error));
         self.counted.take_if(|(since, _)| since.elapsed() > BURST.1);
         let (_, count) = self.counted.get_or_insert((Instant::now(), 0));
@@ -67,15 +68,15 @@ impl Denials {
 
     /// True if one of the last violations is about `subject`.
     pub(crate) fn has_named(&self, subject: &str) -> bool {
-        self.has_named_any(|it| it == subject)
+        self.has_named_any(|named| named == subject)
     }
 
     pub(crate) fn has_named_since(&self, subject: &str, since: Instant) -> bool {
-        self.subjects.iter().any(|(when, it)| *when >= since && it == subject)
+        self.subjects.iter().any(|(when, named)| *when >= since && named == subject)
     }
 
     pub(super) fn has_named_any(&self, is_meant: impl Fn(&str) -> bool) -> bool {
-        self.subjects.iter().any(|(_, it)| is_meant(it))
+        self.subjects.iter().any(|(_, subject)| is_meant(subject))
     }
 }
 

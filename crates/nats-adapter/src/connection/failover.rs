@@ -36,7 +36,7 @@ impl Outage {
         if former != self.former && servers.len() > 1 {
             *self = Self { former, servers: servers.clone() };
         }
-        let state = |it: &Server| (it.addr.clone(), it.failed_attempts);
+        let state = |server: &Server| (server.addr.clone(), server.failed_attempts);
         servers.retain(|now| self.servers.iter().any(|then| state(then) == state(now)));
         servers
     }

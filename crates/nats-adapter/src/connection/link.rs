@@ -142,7 +142,7 @@ impl Link {
         sent.map_err(|error| RequestError::NotSent(error.to_string()))?;
         let echoed = tokio::select! {
             echo = pending.response() => echo.map(drop).ok_or(RequestError::Disconnected),
-            _ = denials.wait_for(|it| it.of_subscription().is_some() || it.has_named(&subject)) => Ok(()),
+            _ = denials.wait_for(|denials| denials.of_subscription().is_some() || denials.has_named(&subject)) => Ok(()),
         };
         // With `allow_responses` the server denies the echo, which is no problem.
         self.forget_denial_of(&subject);
@@ -202,7 +202,9 @@ impl Link {
 
     /// Forgets the last violation of permissions if it is about `subject`.
     pub(crate) fn forget_denial_of(&self, subject: &str) {
-        self.state.denials.send_if_modified(|it| it.names(subject) && it.last.take().is_some());
+        self.state
+            .denials
+            .send_if_modified(|denials| denials.names(subject) && denials.last.take().is_some());
     }
 
     /// Converts the error of a request. The result is `Unusable` if the server has recently denied a subject.
@@ -248,7 +250,9 @@ impl LinkState {
             Event::Disconnected => {
                 tracing::warn!(%servers, client, "lost the connection to NATS; reconnecting");
                 self.requests.abandon();
-                self.denials.send_modify(|it| (it.subscription, it.pinged) = Default::default());
+                self.denials.send_modify(|denials| {
+                    (denials.subscription, denials.pinged) = Default::default()
+                });
                 self.losses.send_replace(());
             }
             Event::Connected => {
@@ -261,12 +265,14 @@ impl LinkState {
             Event::ServerError(ServerError::Other(error)) => {
                 tracing::warn!(%servers, client, error, "NATS reports an error");
                 if is_of_subscription(&error) {
-                    self.denials.send_modify(|it| _ = it.subscription.get_or_insert(error.clone()));
+                    self.denials.send_modify(|denials| {
+                        _ = denials.subscription.get_or_insert(error.clone())
+                    });
                     self.denied_subscriptions.send_replace(());
                 }
                 if error.starts_with("Permissions Violation") {
                     let mut is_burst = false;
-                    self.denials.send_modify(|it| is_burst = it.add(error));
+                    self.denials.send_modify(|denials| is_burst = denials.add(error));
                     if is_burst {
                         self.denied_subscriptions.send_replace(());
                     }

@@ -39,7 +39,7 @@ impl Endpoint {
     }
 }
 
-catga_host::format_as!(Display for Endpoint, |it| "{}://{}", it.scheme, it.authority());
+catga_host::format_as!(Display for Endpoint, |endpoint| "{}://{}", endpoint.scheme, endpoint.authority());
 
 /// Parses the URLs of servers.
 pub(crate) fn servers(text: &str) -> Result<Servers, String> {

@@ -170,7 +170,11 @@ impl Table {
             takes_options: consumer.takes_options,
             has_options: false,
             journal: consumer.incarnation.cast_signed(),
-            origin: consumer.restores.first().map_or(consumer.incarnation, |it| it.0).cast_signed(),
+            origin: consumer
+                .restores
+                .first()
+                .map_or(consumer.incarnation, |restore| restore.0)
+                .cast_signed(),
             is_unknown: is_unknown(consumer),
             generation: String::new(),
         })
@@ -425,7 +429,7 @@ fn read_row(row: &SimpleQueryRow) -> Option<ReadRow> {
 
 /// A literal of numbers or UUIDs, which need no quoting.
 fn array(values: impl Iterator<Item: Display>) -> String {
-    format!("'{{{}}}'", values.map(|it| it.to_string()).collect::<Vec<_>>().join(","))
+    format!("'{{{}}}'", values.map(|value| value.to_string()).collect::<Vec<_>>().join(","))
 }
 
 pub(super) fn unreadable_row() -> Unavailable {

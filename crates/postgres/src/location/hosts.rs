@@ -36,7 +36,8 @@ impl Host {
             let [name, address, port] =
                 [names.get(index), addresses.get(index), ports.get(index).or(ports.first())]
                     .map(|item| item.copied().filter(|item| !item.is_empty()));
-            let port = port.map_or(Some(DEFAULT_PORT), |it| it.parse().ok().filter(|it| *it > 0));
+            let port =
+                port.map_or(Some(DEFAULT_PORT), |text| text.parse().ok().filter(|port| *port > 0));
             let host = Self {
                 name: name.or(address).unwrap_or(default_host()).to_owned(),
                 address: (address.map(str::parse).transpose())
@@ -67,7 +68,7 @@ impl Host {
 /// libpq has this compiled in: the distributions of Linux choose the first directory, and all others the second.
 fn default_host() -> &'static str {
     let directories = ["/var/run/postgresql", "/tmp"];
-    directories.into_iter().find(|it| cfg!(unix) && Path::new(it).is_dir()).unwrap_or("localhost")
+    directories.into_iter().find(|dir| cfg!(unix) && Path::new(dir).is_dir()).unwrap_or("localhost")
 }
 
 impl fmt::Display for Host {

@@ -22,8 +22,8 @@ pub(super) fn read(
 ) -> Result<Pairs, String> {
     let path = |variable| variables.path(variable).map_err(|error| error.to_string());
     let own = path("PGSERVICEFILE")?.or(in_home.filter(|file| file.exists()));
-    let directories =
-        path("PGSYSCONFDIR")?.map_or_else(|| DIRECTORIES.map(PathBuf::from).into(), |it| vec![it]);
+    let directories = path("PGSYSCONFDIR")?
+        .map_or_else(|| DIRECTORIES.map(PathBuf::from).into(), |dir| vec![dir]);
     let of_system = directories.into_iter().map(|directory| directory.join("pg_service.conf"));
     for file in own.into_iter().chain(of_system.filter(|file| file.exists())) {
         if let Some(pairs) = read_file(&file, name)? {

@@ -49,7 +49,7 @@ fn url(text: &str) -> Result<Pairs, String> {
 /// Splits at the first `@`, unless that is in an option, or in a path that follows no password. Unlike in libpq, a
 /// password may have a `/`.
 fn split_login(text: &str) -> (&str, &str) {
-    let is_option = |rest: &str| rest.split_once('=').is_some_and(|it| keyword(it.0).is_some());
+    let is_option = |rest: &str| rest.split_once('=').is_some_and(|pair| keyword(pair.0).is_some());
     let is_login = |login: &str| {
         !login.split(['?', '&']).skip(1).any(|rest| login.contains('?') && is_option(rest))
             && login.split_once('/').is_none_or(|(before, _)| before.contains(':'))

@@ -30,7 +30,8 @@ const NO_OAUTH: &str = "a node has no OAuth; use a password or a certificate";
 /// When a node would have to ignore a parameter that matters.
 pub(super) fn check(given: &Parameters) -> Result<Vec<&'static str>, String> {
     for (keyword, values, why) in REFUSED {
-        if given.text(keyword)?.is_some_and(|it| !values.contains(&&*it.to_ascii_lowercase())) {
+        if given.text(keyword)?.is_some_and(|value| !values.contains(&&*value.to_ascii_lowercase()))
+        {
             return Err(given.wrong(keyword, &format!("has a value that is not supported: {why}")));
         }
     }

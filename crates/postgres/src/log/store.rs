@@ -163,4 +163,4 @@ impl fmt::Display for PostgresStore {
     }
 }
 
-catga_host::format_as!(Debug for PostgresStore, |it| "PostgresStore({it})");
+catga_host::format_as!(Debug for PostgresStore, |store| "PostgresStore({store})");

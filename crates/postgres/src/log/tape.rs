@@ -65,7 +65,7 @@ impl Tape for PostgresTape {
         let inserted = self.connections.run(move |client| {
             Box::pin(async move {
                 let first = first as i64;
-                let records = Vec::from_iter(records.iter().map(|it| &**it));
+                let records = Vec::from_iter(records.iter().map(|record| &**record));
                 let inserted = client
                     .query_typed_one(
                         &insert,
@@ -167,4 +167,4 @@ pub(super) async fn cut(
     Ok(())
 }
 
-catga_host::format_as!(Debug for PostgresTape, |it| "PostgresTape({})", it.table);
+catga_host::format_as!(Debug for PostgresTape, |tape| "PostgresTape({})", tape.table);

@@ -65,10 +65,14 @@ impl Hosts {
         if needs_primary && (targets.len() > 1 || before.is_some()) {
             targets.retain(|target| Some(*target) != failed);
             let answers = join_all(targets.into_iter().map(identified)).await.into_iter();
-            let found: Vec<_> =
-                answers.filter_map(|it| it.map_err(|error| errors.push(error)).ok()).collect();
+            let found: Vec<_> = answers
+                .filter_map(|answer| answer.map_err(|error| errors.push(error)).ok())
+                .collect();
             if let Some((_, _, first)) = found.first() {
-                first.check(found.iter().map(|it| &it.2), before.as_ref().map(|it| &it.1))?;
+                first.check(
+                    found.iter().map(|answer| &answer.2),
+                    before.as_ref().map(|before| &before.1),
+                )?;
             }
             if let Some((session, target, primary)) = found.into_iter().next() {
                 *self.last_primary.lock() = Some((target, primary));

@@ -26,14 +26,20 @@ impl Methods {
     pub(crate) fn new(given: &Parameters) -> Result<Self, String> {
         let Some(list) = given.text("require_auth")? else { return Ok(Self(METHODS.into())) };
         let sign = if list.starts_with('!') { "!" } else { "" };
-        let named =
-            list.split(',').map(|it| it.strip_prefix(sign).filter(|it| METHODS.contains(it)));
+        let named = list
+            .split(',')
+            .map(|item| item.strip_prefix(sign).filter(|method| METHODS.contains(method)));
         let named: Vec<_> = named.collect::<Option<_>>().ok_or_else(|| {
             let all = METHODS.join("`, `");
             given
                 .wrong("require_auth", &format!("must list some of `{all}`, each or none with `!`"))
         })?;
-        Ok(Self(METHODS.into_iter().filter(|it| named.contains(it) == sign.is_empty()).collect()))
+        Ok(Self(
+            METHODS
+                .into_iter()
+                .filter(|method| named.contains(method) == sign.is_empty())
+                .collect(),
+        ))
     }
 }
 
@@ -70,6 +76,6 @@ impl Login {
     }
 }
 
-catga_host::format_as!(Display for Refused, |it| "{}", it.0);
+catga_host::format_as!(Display for Refused, |refusal| "{}", refusal.0);
 
 impl std::error::Error for Refused {}

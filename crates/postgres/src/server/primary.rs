@@ -52,7 +52,7 @@ impl Primary {
                  which has the lower timeline, or make it a standby"
             )));
         }
-        match before.filter(|it| it.name != self.name && self.timeline.is_some()) {
+        match before.filter(|before| before.name != self.name && self.timeline.is_some()) {
             Some(before) if self.timeline < before.timeline => {
                 Err(ConnectError::Ambiguous(format!(
                     "{self} is a former primary, and lacks what was written to {before}: bring that server back, or \

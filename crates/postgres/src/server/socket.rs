@@ -43,7 +43,9 @@ impl SocketSettings {
     pub(crate) fn new(given: &Parameters) -> Result<Self, String> {
         // As in libpq, zero stands for the default.
         let positive = |keyword| {
-            Ok::<_, String>(given.number(keyword)?.filter(|it| *it > 0).map(i32::unsigned_abs))
+            Ok::<_, String>(
+                given.number(keyword)?.filter(|number| *number > 0).map(i32::unsigned_abs),
+            )
         };
         let time = |keyword, unit: Duration, default| {
             Ok::<_, String>(positive(keyword)?.map_or(default, |count| unit * count))
@@ -85,7 +87,7 @@ impl SocketSettings {
     pub(super) async fn connect_unix(&self, host: &Host) -> Result<Socket, ConnectError> {
         // tokio takes a leading NUL for the abstract namespace.
         let directory =
-            host.name.strip_prefix('@').map_or(host.name.clone(), |it| format!("\0{it}"));
+            host.name.strip_prefix('@').map_or(host.name.clone(), |name| format!("\0{name}"));
         let path = format!("{directory}/.s.PGSQL.{}", host.port);
         let stream = tokio::net::UnixStream::connect(path).await?;
         if let Some(peer) = &self.peer {

@@ -38,7 +38,8 @@ impl Statements {
             }
             // Bind.
             (b'B', Some((portal, rest))) => {
-                let known = split_name(rest).and_then(|it| Some((self.texts.get(it.0)?, it.1)));
+                let known =
+                    split_name(rest).and_then(|parts| Some((self.texts.get(parts.0)?, parts.1)));
                 let Some((text, values)) = known else { return write(out, tag, &[body]) };
                 write(out, b'P', &[b"\0", text]);
                 write(out, b'B', &[portal, b"\0\0", values]);

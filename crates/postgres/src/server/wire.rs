@@ -87,7 +87,8 @@ impl Wire {
 /// Takes the tag and the body of the first message, if it is complete.
 fn take_message(bytes: &mut BytesMut) -> io::Result<Option<(u8, BytesMut)>> {
     let Some(&[tag, a, b, c, d]) = bytes.first_chunk() else { return Ok(None) };
-    let length = usize::try_from(i32::from_be_bytes([a, b, c, d])).ok().filter(|it| *it >= 4);
+    let length =
+        usize::try_from(i32::from_be_bytes([a, b, c, d])).ok().filter(|length| *length >= 4);
     let length = length.ok_or_else(|| io::Error::other("a message has an invalid length"))?;
     Ok((bytes.len() > length).then(|| (tag, bytes.split_to(length + 1).split_off(5))))
 }

@@ -81,7 +81,7 @@ impl Block {
             error.code() == Some(&SqlState::QUERY_CANCELED) && began.elapsed() >= timeout;
         // A conflict, a lack of resources, a cancellation or a lock.
         let is_of_server = |code: &SqlState| {
-            ["40", "53", "57", "55P03"].iter().any(|it| code.code().starts_with(it))
+            ["40", "53", "57", "55P03"].iter().any(|prefix| code.code().starts_with(prefix))
         };
         if !has_timed_out && error.code().is_none_or(is_of_server) {
             return Err(error);

@@ -31,9 +31,9 @@ impl OutsideWrites {
         session: &mut Session,
         statements: &[Statement],
     ) -> Result<(), Error> {
-        if statements.iter().any(|it| !self.checked.lock().contains(it.sql)) {
+        if statements.iter().any(|statement| !self.checked.lock().contains(statement.sql)) {
             self.read(session).await?;
-            self.checked.lock().extend(statements.iter().map(|it| it.sql));
+            self.checked.lock().extend(statements.iter().map(|statement| statement.sql));
         }
         Ok(())
     }

@@ -111,8 +111,9 @@ async fn read_rows(
         )));
     }
     let mut rows = pin!(rows.answer().await.map_err(theirs)?);
-    let empty =
-        |columns: &[Column]| RowSet::new(columns.iter().map(|it| it.name().to_owned()).collect());
+    let empty = |columns: &[Column]| {
+        RowSet::new(columns.iter().map(|column| column.name().to_owned()).collect())
+    };
     let mut found = None;
     while let Some(row) = rows.try_next().await.map_err(theirs)? {
         let result = found.get_or_insert_with(|| empty(row.columns()));

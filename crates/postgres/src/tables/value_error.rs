@@ -10,6 +10,6 @@ pub(crate) fn cast<E: From<ValueError>>(problem: impl fmt::Display) -> E {
     ValueError(format!("{problem}: cast it, as in `column::text`")).into()
 }
 
-catga_host::format_as!(Display for ValueError, |it| "{}", it.0);
+catga_host::format_as!(Display for ValueError, |error| "{}", error.0);
 
 impl Error for ValueError {}

@@ -184,8 +184,10 @@ fn is_time(ty: &Type) -> bool {
 
 /// True if PostgreSQL reads the clock for `time`, as for `tomorrow 12:00`.
 fn names_clock(time: &str) -> bool {
-    time.split(|it: char| !it.is_ascii_alphabetic()).any(|word| {
-        ["now", "today", "tomorrow", "yesterday"].iter().any(|it| word.eq_ignore_ascii_case(it))
+    time.split(|character: char| !character.is_ascii_alphabetic()).any(|word| {
+        ["now", "today", "tomorrow", "yesterday"]
+            .iter()
+            .any(|relative| word.eq_ignore_ascii_case(relative))
     })
 }
 

@@ -17,7 +17,10 @@ const SHA_2: &[u8] = b"\x60\x86\x48\x01\x65\x03\x04\x02";
 pub(super) fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
     let algorithm = parse_x509_certificate(certificate).ok()?.1.signature_algorithm;
     // RSASSA-PSS has the function in its parameters. Their default is SHA-1.
-    let pss = algorithm.parameters.as_ref().and_then(|it| RsaSsaPssParams::try_from(it).ok());
+    let pss = algorithm
+        .parameters
+        .as_ref()
+        .and_then(|parameters| RsaSsaPssParams::try_from(parameters).ok());
     let function = pss.as_ref().and_then(RsaSsaPssParams::hash_algorithm);
     let oid = function.unwrap_or(&algorithm).algorithm.as_bytes();
     Some(match [RSA, ECDSA, SHA_2].map(|family| oid.strip_prefix(family)) {

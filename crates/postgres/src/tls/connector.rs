@@ -116,7 +116,8 @@ impl Tls {
             return Err("the server does not confirm that it is PostgreSQL (ALPN)".into());
         }
         if settings.needs_common_name
-            && !common_name(certificate).is_some_and(|it| it.eq_ignore_ascii_case(host.as_bytes()))
+            && !common_name(certificate)
+                .is_some_and(|name| name.eq_ignore_ascii_case(host.as_bytes()))
         {
             return Err(format!("the certificate of the server is not valid for name {host}"));
         }

@@ -198,7 +198,8 @@ impl Member {
             let cluster = initial.cluster.clone();
             let transport = self.transport.clone();
             let incarnation = initial.incarnation;
-            let others = self.known_addresses(&initial).into_iter().filter(|it| it != own);
+            let others =
+                self.known_addresses(&initial).into_iter().filter(|address| address != own);
             let others: Vec<_> = others.map(|address| Recipient { address, id: None }).collect();
             let open = async move {
                 let own_host = Arc::clone(&host);

@@ -161,7 +161,8 @@ impl VoteRequestGuard {
         let now = Now::now();
         let mut state = self.election.0.state.lock();
         let campaign = state.campaign_of(&self.vote);
-        let waits = campaign.is_some_and(|it| !it.vote.committed && now < it.until);
+        let waits =
+            campaign.is_some_and(|campaign| !campaign.vote.committed && now < campaign.until);
         if waits {
             state.active_at = Some(now);
         }

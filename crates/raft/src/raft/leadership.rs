@@ -25,7 +25,8 @@ pub(crate) fn leadership(
     applied: Option<LogId>,
     newest: Option<Vote>,
 ) -> Leadership {
-    if let Some(Vote { leader_id, .. }) = newest.filter(|it| it.leader_id > metrics.vote.leader_id)
+    if let Some(Vote { leader_id, .. }) =
+        newest.filter(|vote| vote.leader_id > metrics.vote.leader_id)
     {
         let role = match metrics.state {
             ServerState::Learner | ServerState::Shutdown => Role::Learner,

@@ -211,12 +211,14 @@ impl Inner {
                 written => break written?,
             }
         }
-        let former = self.newest().and_then(|it| it.meta.last_log_id).map(|id| id.index);
+        let former = self.newest().and_then(|newest| newest.meta.last_log_id).map(|id| id.index);
         *self.former.lock() = former;
         *self.newest.lock() = Some(snapshot);
         // The former snapshot stays as the fallback, rather than a later snapshot that the start has skipped.
         let mut others = names(&*self.files, &self.dir)?;
-        others.retain(|name| index_of(name).is_none_or(|it| it != index && Some(it) != former));
+        others.retain(|name| {
+            index_of(name).is_none_or(|other| other != index && Some(other) != former)
+        });
         others.iter().try_for_each(|name| self.files.remove(&self.dir.join(name)))
     }
 }

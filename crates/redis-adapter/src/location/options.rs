@@ -48,7 +48,7 @@ impl Options {
                 // It may be the rest of that password, and errors show the servers.
                 None if [&options.login, &options.sentinel_login]
                     .iter()
-                    .any(|it| it.password.is_some()) =>
+                    .any(|login| login.password.is_some()) =>
                 {
                     return Err(
                         "name the servers first; a password with a comma needs a URL".to_owned()

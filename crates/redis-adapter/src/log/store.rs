@@ -143,4 +143,4 @@ impl fmt::Display for RedisStore {
     }
 }
 
-catga_host::format_as!(Debug for RedisStore, |it| "RedisStore({it})");
+catga_host::format_as!(Debug for RedisStore, |store| "RedisStore({store})");

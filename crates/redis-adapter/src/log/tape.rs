@@ -119,4 +119,4 @@ impl Tape for RedisTape {
     }
 }
 
-catga_host::format_as!(Debug for RedisTape, |it| "RedisTape({})", it.key);
+catga_host::format_as!(Debug for RedisTape, |tape| "RedisTape({})", tape.key);

@@ -69,7 +69,7 @@ impl Sentinel {
         let shared = &connector.location.login;
         // Sentinels often have the password of their primary, and as often none.
         let is_refused =
-            answer.as_ref().is_err_and(|it| matches!(it.code(), Some("NOAUTH" | "NOPERM")));
+            answer.as_ref().is_err_and(|error| matches!(error.code(), Some("NOAUTH" | "NOPERM")));
         if is_refused && service.login == Login::default() && *shared != Login::default() {
             session = connector.connect(&self.address, shared).await?;
             answer = report(&session, &service.name).await;
@@ -91,10 +91,10 @@ async fn report(session: &Session, service: &str) -> RedisResult<Option<Report>>
     .await;
     let epoch = state.ok().and_then(|state| state.get("config-epoch")?.parse().ok());
     let others = others.unwrap_or_default().into_iter();
-    let (others, down): (Vec<_>, Vec<_>) =
-        others.partition(|it| it.get("flags").is_some_and(|flags| !flags.contains("s_down")));
-    let address = |it: Fields| {
-        Some(Address { host: it.get("ip")?.clone(), port: it.get("port")?.parse().ok()? })
+    let (others, down): (Vec<_>, Vec<_>) = others
+        .partition(|fields| fields.get("flags").is_some_and(|flags| !flags.contains("s_down")));
+    let address = |fields: Fields| {
+        Some(Address { host: fields.get("ip")?.clone(), port: fields.get("port")?.parse().ok()? })
     };
     Ok(primary?.map(|(host, port)| Report {
         primary: Address { host, port },

@@ -92,7 +92,8 @@ impl DataDir {
     /// # Errors
     /// When the identity cannot be read, or is that of a node with a Raft log.
     pub fn owner(files: &dyn Files, dir: &Path) -> Result<Option<(String, NodeName)>, Fault> {
-        Ok(Identity::read(files, dir)?.map(|it| (it.application, NodeName::new(it.name))))
+        Ok(Identity::read(files, dir)?
+            .map(|identity| (identity.application, NodeName::new(identity.name))))
     }
 
     /// Binds the directory to the node of `options` and to the incarnation of `genesis`.

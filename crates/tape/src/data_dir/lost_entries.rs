@@ -80,7 +80,8 @@ impl DataDir {
     }
 
     pub(crate) async fn save_lost_entries(&self, loss: &Loss) -> Result<(), Fault> {
-        let entry = |it: &Delivered| LostEntry { index: it.index.into(), entry: it.entry.clone() };
+        let entry =
+            |lost: &Delivered| LostEntry { index: lost.index.into(), entry: lost.entry.clone() };
         let entries = loss.entries.iter().map(entry).collect();
         let payload =
             LostEntries { entries, unlisted_from: loss.unlisted_from.unwrap_or(0) }.encode_to_vec();
@@ -98,7 +99,7 @@ fn read(files: &dyn Files, dir: &Path) -> Result<Loss, Fault> {
     let unknown = || faults::unreadable(format!("{} has an unknown format", path.display()));
     let LostEntries { entries, unlisted_from } = lost.ok_or_else(unknown)?;
     let entries =
-        entries.into_iter().map(|it| Delivered { index: it.index.into(), entry: it.entry });
+        entries.into_iter().map(|lost| Delivered { index: lost.index.into(), entry: lost.entry });
     Ok(Loss {
         entries: entries.collect(),
         unlisted_from: (unlisted_from > 0).then_some(unlisted_from),

@@ -239,7 +239,8 @@ impl Driver {
             return Err(faults::other_genesis(&*self.shared.store));
         }
         // Either the writer or this node has read records that the store has lost since.
-        let is_contradicted = record.header.is_some_and(|it| self.window.contradicts(it.seen));
+        let is_contradicted =
+            record.header.is_some_and(|header| self.window.contradicts(header.seen));
         if is_contradicted && place > self.compared_end {
             self.reattach(format!("the writer of place {place} has read other records"));
             return Ok(());
@@ -272,7 +273,7 @@ impl Driver {
         let index = self.shared.genesis().index(self.chain.cursor().term, self.chain.place());
         let mut own = self.pipeline.take_own(&record);
         let is_entry = matches!(outcome, RecordOutcome::Entry(_));
-        let is_joined = record.header.is_some_and(|it| it.parts > 1);
+        let is_joined = record.header.is_some_and(|header| header.parts > 1);
         let joined = match &outcome {
             RecordOutcome::Entry(entry) if is_joined => Some(entry.clone()),
             _ => None,

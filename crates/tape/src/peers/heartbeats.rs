@@ -29,7 +29,8 @@ pub(crate) async fn run(shared: Arc<TapeShared>) {
     running.push(Box::pin(discover(&shared)));
     running.push(Box::pin(super::ahead::watch(&shared)));
     loop {
-        let leader = shared.view().cursor.leader.clone().filter(|it| it != shared.address());
+        let leader =
+            shared.view().cursor.leader.clone().filter(|leader| leader != shared.address());
         let intervals = (interval * FOLLOWER_INTERVALS, interval);
         let due = shared.members.lock().take_due(leader.as_ref(), intervals, host.now());
         for to in due {

@@ -113,10 +113,13 @@ impl Members {
     /// Removes the unreachable process that was silent longest. Returns false if there is none.
     fn evict(&mut self, now: Duration) -> bool {
         // A process without a status is new, and is removed if it does not answer.
-        let unreachable =
-            self.processes.iter().filter(|(_, it)| it.status.is_some() && !it.is_reachable(now));
-        let oldest =
-            unreachable.min_by_key(|(_, it)| it.heard_at).map(|(address, _)| address.clone());
+        let unreachable = self
+            .processes
+            .iter()
+            .filter(|(_, process)| process.status.is_some() && !process.is_reachable(now));
+        let oldest = unreachable
+            .min_by_key(|(_, process)| process.heard_at)
+            .map(|(address, _)| address.clone());
         oldest.is_some_and(|address| self.processes.remove(&address).is_some())
     }
 
@@ -217,16 +220,19 @@ impl Members {
 
     /// The processes that may be running.
     pub(crate) fn addresses(&self) -> Vec<Address> {
-        let running = self.processes.iter().filter(|(_, it)| it.phase() != Some(PeerPhase::Left));
+        let running =
+            self.processes.iter().filter(|(_, process)| process.phase() != Some(PeerPhase::Left));
         running.map(|(address, _)| address.clone()).collect()
     }
 
     /// The reachable peers that have caught up and may lead, the most advanced first.
     pub(crate) fn candidates(&self, now: Duration) -> Vec<Address> {
         let mut running: Vec<_> = self.processes.iter().collect();
-        running.retain(|(_, it)| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running));
-        running.sort_by_key(|(_, it)| {
-            std::cmp::Reverse(it.status.as_ref().map(|it| it.applied_place))
+        running.retain(|(_, process)| {
+            process.is_reachable(now) && process.phase() == Some(PeerPhase::Running)
+        });
+        running.sort_by_key(|(_, process)| {
+            std::cmp::Reverse(process.status.as_ref().map(|status| status.applied_place))
         });
         running.into_iter().map(|(address, _)| address.clone()).collect()
     }
@@ -234,9 +240,11 @@ impl Members {
     /// The place up to which all members allow a cut, unreachable ones included. At most `backed_up` unless a peer is
     /// running, which proves that two disks have the state.
     pub(crate) fn cut_place(&self, now: Duration, backed_up: u64) -> u64 {
-        let members = || self.processes.values().filter(|it| it.is_member());
-        let lowest = members().filter_map(|it| Some(it.status.as_ref()?.cut_place)).min();
-        let runs = |it: &Process| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running);
+        let members = || self.processes.values().filter(|process| process.is_member());
+        let lowest = members().filter_map(|process| Some(process.status.as_ref()?.cut_place)).min();
+        let runs = |process: &Process| {
+            process.is_reachable(now) && process.phase() == Some(PeerPhase::Running)
+        };
         let on_two_disks = if members().any(runs) { u64::MAX } else { backed_up };
         lowest.unwrap_or(backed_up).min(on_two_disks)
     }
@@ -254,9 +262,13 @@ impl Members {
 
     /// The process of the member `name`.
     pub(crate) fn resolve(&self, name: &NodeName) -> Option<&Address> {
-        let named =
-            self.processes.iter().filter(|(it, process)| it.name == *name && process.is_member());
-        named.max_by_key(|(_, it)| (!it.is_gone, it.heard_at)).map(|(address, _)| address)
+        let named = self
+            .processes
+            .iter()
+            .filter(|(address, process)| address.name == *name && process.is_member());
+        named
+            .max_by_key(|(_, process)| (!process.is_gone, process.heard_at))
+            .map(|(address, _)| address)
     }
 
     /// The members other than `own`.
@@ -287,7 +299,8 @@ impl Members {
 
     /// Removes the member `name`, unless it is reachable.
     pub(crate) fn forget(&mut self, name: &NodeName, now: Duration) {
-        self.processes.retain(|address, it| address.name != *name || it.is_reachable(now));
+        self.processes
+            .retain(|address, process| address.name != *name || process.is_reachable(now));
     }
 
     /// Removes the processes that were replaced by a later one of their node, or were not heard for
@@ -307,7 +320,8 @@ impl Members {
                 Some(_) => silence >= LISTED_FOR || (is_replaced && !process.is_reachable(now)),
             }
         };
-        let expired = self.processes.iter().filter(|(address, it)| is_expired(address, it));
+        let expired =
+            self.processes.iter().filter(|(address, process)| is_expired(address, process));
         let expired: Vec<_> = expired.map(|(address, _)| address.clone()).collect();
         self.processes.retain(|address, _| !expired.contains(address));
     }

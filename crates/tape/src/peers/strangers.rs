@@ -23,7 +23,7 @@ struct Sighting {
 
 impl Strangers {
     pub(crate) fn heard(&mut self, name: &NodeName, now: Duration) {
-        let first_at = self.recent(now).map_or(now, |it| it.first_at);
+        let first_at = self.recent(now).map_or(now, |sighting| sighting.first_at);
         self.0 = Some(Sighting { name: name.clone(), first_at, last_at: now });
     }
 
@@ -38,6 +38,6 @@ impl Strangers {
     }
 
     fn recent(&self, now: Duration) -> Option<&Sighting> {
-        self.0.as_ref().filter(|it| now < it.last_at + REPORTED_FOR)
+        self.0.as_ref().filter(|sighting| now < sighting.last_at + REPORTED_FOR)
     }
 }

@@ -33,8 +33,8 @@ impl Tape for SimulatedTape {
         if let Err(error) = self.admit(&mut state, &records) {
             return Box::pin(ready(Err(WriteError::Rejected(error))));
         }
-        let delay = state.delay(|it| it.delayed);
-        let repeat = state.delay(|it| it.repeated);
+        let delay = state.delay(|faults| faults.delayed);
+        let repeat = state.delay(|faults| faults.repeated);
         let mut is_answered = !state.happens(|faults| faults.answer_lost);
         if state.happens(|faults| faults.lost) {
             records.truncate(state.random() as usize % records.len().max(1));
@@ -193,7 +193,8 @@ impl Reader {
     fn look(&self, state: &mut State) -> Result<Option<(u64, Bytes)>, StoreError> {
         state.check_reach(&self.client)?;
         let is_due = self.place < self.arrived;
-        if state.restarts != self.restarts || (is_due && state.happens(|it| it.read_broken)) {
+        if state.restarts != self.restarts || (is_due && state.happens(|faults| faults.read_broken))
+        {
             return Err(StoreError::Unavailable("the connection was lost".to_owned()));
         }
         if state.without_records.contains(&self.client) {

@@ -130,7 +130,9 @@ fn is_marked<S: for<'a> LookupSpan<'a>>(span: Option<SpanRef<'_, S>>) -> bool {
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Tracer {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let Some(spans) = self.0.exporter.as_ref().map(|it| &it.program_spans) else { return };
+        let Some(spans) = self.0.exporter.as_ref().map(|exporter| &exporter.program_spans) else {
+            return;
+        };
         let is_own = match spans.recorder.get() {
             Some(Recorder::Catga) => true,
             Some(Recorder::Program) => false,

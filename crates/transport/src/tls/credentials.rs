@@ -113,7 +113,8 @@ impl Credentials {
     /// Stores why the files are invalid. True if the files have changed since the last call.
     fn set_failure(&self, failure: Option<([u8; 32], TlsError)>) -> bool {
         let mut current = self.failure.lock();
-        let digest = |failure: &Option<([u8; 32], TlsError)>| failure.as_ref().map(|(it, _)| *it);
+        let digest =
+            |failure: &Option<([u8; 32], TlsError)>| failure.as_ref().map(|(digest, _)| *digest);
         let is_new = digest(&current) != digest(&failure);
         *current = failure;
         is_new

@@ -85,7 +85,9 @@ impl DiskState {
                 }
             }
         }
-        found.files.retain(|file, _| found.names.values().any(|it| *it == DirEntry::File(*file)));
+        found
+            .files
+            .retain(|file, _| found.names.values().any(|entry| *entry == DirEntry::File(*file)));
         Self::durable(self.seq, self.next_file, found)
     }
 

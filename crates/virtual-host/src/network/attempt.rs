@@ -93,7 +93,7 @@ impl NetworkState {
             Step::Requested if !self.is_open(from.0, to.0) => self.hold_attempt(number),
             Step::Requested => {
                 let listening = self.machines[to.0].listeners.get(&to.1);
-                if listening.is_some_and(|it| it.backlog.len() >= BACKLOG_MAX) {
+                if listening.is_some_and(|listener| listener.backlog.len() >= BACKLOG_MAX) {
                     return self.schedule_in(NO_ROOM_WAIT, NetworkEvent::Attempt(number));
                 }
                 let answer = Step::Answered(listening.map(|listening| listening.id));

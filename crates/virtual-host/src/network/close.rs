@@ -50,7 +50,8 @@ impl NetworkState {
     /// Closes everything that the process on `machine` has open.
     pub(super) fn close_all(&mut self, machine: MachineId) {
         let listeners = &self.machines[machine].listeners;
-        let listeners: Vec<_> = listeners.iter().map(|(port, it)| (*port, it.id)).collect();
+        let listeners: Vec<_> =
+            listeners.iter().map(|(port, listener)| (*port, listener.id)).collect();
         for (port, id) in listeners {
             self.stop_listening(machine, port, id);
         }
@@ -62,9 +63,9 @@ impl NetworkState {
 
     /// The connection ends on `machine`, in order.
     pub(super) fn sockets_of(&self, machine: MachineId) -> Vec<Socket> {
-        let all = self.connections.iter().flat_map(|(connection, it)| {
+        let all = self.connections.iter().flat_map(|(connection, open)| {
             let sides = [Side::Caller, Side::Listener];
-            let here = sides.into_iter().filter(|side| it.end(*side).machine == machine);
+            let here = sides.into_iter().filter(|side| open.end(*side).machine == machine);
             here.map(|side| Socket { connection: *connection, side })
         });
         all.collect()

@@ -16,7 +16,7 @@ const ACK_BYTES: usize = WINDOW_BYTES / 4;
 impl NetworkState {
     /// The state of an end; an error if its process no longer has it open.
     fn state(&self, socket: Socket) -> io::Result<EndState> {
-        match self.connections.get(&socket.connection).map(|it| it.end(socket.side).state) {
+        match self.connections.get(&socket.connection).map(|open| open.end(socket.side).state) {
             Some(state @ (EndState::Open | EndState::Reset { .. })) => Ok(state),
             _ => Err(ended()),
         }
@@ -95,7 +95,7 @@ impl NetworkState {
     /// two.
     fn send_data(&mut self, connection: u64, side: Side, chunk: &[u8]) {
         let now = Instant::now();
-        let last = self.connections.get_mut(&connection).map(|it| it.pipe(side));
+        let last = self.connections.get_mut(&connection).map(|open| open.pipe(side));
         let last = last.and_then(|pipe| pipe.segments.back_mut());
         if let Some(Segment { sent, what: Payload::Data(data), .. }) = last
             && *sent == now

@@ -125,10 +125,9 @@ impl SimNetwork {
         let a = self.machine(a);
         let b = self.machine(b);
         self.with(|net| {
-            let between = net
-                .connections
-                .iter()
-                .filter(|(_, it)| [(a, b), (b, a)].contains(&it.direction(Side::Caller)));
+            let between = net.connections.iter().filter(|(_, connection)| {
+                [(a, b), (b, a)].contains(&connection.direction(Side::Caller))
+            });
             let between: Vec<_> = between.map(|(connection, _)| *connection).collect();
             for connection in between {
                 for side in [Side::Caller, Side::Listener] {
@@ -183,7 +182,9 @@ impl SimNetwork {
     #[track_caller]
     pub fn connections(&self, name: &str) -> usize {
         let machine = self.machine(name);
-        self.with(|net| net.connections.values().map(|it| it.open_ends(machine)).sum())
+        self.with(|net| {
+            net.connections.values().map(|connection| connection.open_ends(machine)).sum()
+        })
     }
 
     /// The event counts of the network.
@@ -258,7 +259,8 @@ impl SimNetwork {
 
 impl fmt::Debug for SimNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = self.with(|net| Vec::from_iter(net.machines.iter().map(|it| it.name.clone())));
+        let names = self
+            .with(|net| Vec::from_iter(net.machines.iter().map(|machine| machine.name.clone())));
         f.debug_struct("SimNetwork")
             .field("machines", &names)
             .field("counts", &self.counts())

@@ -65,9 +65,9 @@ impl<'a> BackwardReader<'a> {
             let window = match self.window.take().filter(|window| window.first == first) {
                 Some(window) => window,
                 None => match sealed {
-                    Some(sealed) => {
-                        sealed.open(dir).map(|(it, reader)| Window::new(Some(it), reader))?
-                    }
+                    Some(sealed) => sealed
+                        .open(dir)
+                        .map(|(segment, reader)| Window::new(Some(segment), reader))?,
                     None => Window::new(None, tail.reader(dir)?.clone()),
                 },
             };

@@ -80,7 +80,11 @@ impl Block {
         // That suffices, since a length is shorter than the header of a frame.
         let mut plain = Vec::with_capacity(head.record_bytes as usize);
         let compressed = &frame.payload[HEAD_BYTES..];
-        DECOMPRESSOR.with_borrow_mut(|it| it.decompress_to_buffer(compressed, &mut plain)).ok()?;
+        DECOMPRESSOR
+            .with_borrow_mut(|decompressor| {
+                decompressor.decompress_to_buffer(compressed, &mut plain)
+            })
+            .ok()?;
         let mut plain = Bytes::from(plain);
         let mut record_bytes = 0;
         let mut records = Vec::with_capacity(head.count as usize);

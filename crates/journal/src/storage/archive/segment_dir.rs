@@ -154,11 +154,12 @@ impl SegmentDir {
         reader: &SegmentReader,
         frame: &Frame,
     ) -> Result<Arc<Block>, SegmentError> {
-        let Some(head) = BlockHead::of(frame).filter(|it| it.record_bytes <= BLOCK_BYTES) else {
+        let Some(head) = BlockHead::of(frame).filter(|head| head.record_bytes <= BLOCK_BYTES)
+        else {
             return Block::read(reader, frame).map(Arc::new);
         };
         let slot = head.hash as usize % BLOCKS_CACHED;
-        if let Some(known) = self.blocks.lock()[slot].as_ref().filter(|it| it.head == head) {
+        if let Some(known) = self.blocks.lock()[slot].as_ref().filter(|block| block.head == head) {
             return Ok(Arc::clone(known));
         }
         let block = Arc::new(Block::read(reader, frame)?);

@@ -74,7 +74,9 @@ impl SegmentVerifier {
     ) -> Result<(), SegmentError> {
         while self.next() <= last && !self.read.ends_within_block {
             let frame = scan.expect_next()?;
-            match BlockHead::of(&frame).filter(|it| it.first == self.next() && it.last() <= last) {
+            match BlockHead::of(&frame)
+                .filter(|head| head.first == self.next() && head.last() <= last)
+            {
                 Some(head) => self.read.push_block(frame.at..frame.end(), &head),
                 None => self.first_in(reader, frame)?,
             }

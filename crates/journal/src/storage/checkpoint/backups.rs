@@ -294,7 +294,7 @@ impl Backups {
             Err(error) if error.is_not_found() => return Ok(None),
             numbers => numbers?,
         };
-        Ok(store.first_intact(&mut numbers.into_iter().rev())?.map(|it| it.backup()))
+        Ok(store.first_intact(&mut numbers.into_iter().rev())?.map(|manifest| manifest.backup()))
     }
 
     /// True if `dir` has the manifest of a backup, so that it must not become the directory of a node.

@@ -92,7 +92,9 @@ impl LocalPieces {
 }
 
 fn containing(sealed: &[SealedSegment], offset: u64) -> Option<&SealedSegment> {
-    sealed.get(sealed.partition_point(|it| it.last < offset)).filter(|it| it.first <= offset)
+    sealed
+        .get(sealed.partition_point(|segment| segment.last < offset))
+        .filter(|segment| segment.first <= offset)
 }
 
 fn is_same(one: &SealedSegment, other: &SealedSegment) -> bool {

@@ -136,7 +136,7 @@ impl Manifest {
     /// invalidates as little received data as possible.
     pub(crate) fn pieces(&self) -> Vec<Piece> {
         let mut pieces =
-            self.archive.sealed.iter().map(|it| Piece::Sealed(*it)).collect::<Vec<_>>();
+            self.archive.sealed.iter().map(|segment| Piece::Sealed(*segment)).collect::<Vec<_>>();
         self.tables.iter().rev().for_each(|table| pieces.push(Piece::Table(*table)));
         if self.archive.tail.end > 0 {
             pieces.push(Piece::Tail(self.archive.tail));

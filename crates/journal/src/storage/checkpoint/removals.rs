@@ -53,9 +53,9 @@ impl Removals {
         let is_recent =
             |at: Timestamp| host.wall_ms().saturating_sub(at.as_millis()) < BACKUPS_SHOWN_MS;
         let failing = self.failing.lock();
-        let (dir, Failures { error, .. }) = failing
-            .iter()
-            .find(|(_, it)| it.count >= LASTING && it.backup_at.is_none_or(is_recent))?;
+        let (dir, Failures { error, .. }) = failing.iter().find(|(_, failures)| {
+            failures.count >= LASTING && failures.backup_at.is_none_or(is_recent)
+        })?;
         Some(format!(
             "cannot remove old files in {}: {error}; check their permissions and the disk",
             dir.display()

@@ -78,7 +78,7 @@ impl SharedRecord {
         match events.len() {
             1 if name(0) == stream => Cow::Borrowed(&[0]),
             count @ ..WIDE_EVENTS => {
-                (0..count as u32).filter(|it| name(*it as usize) == stream).collect()
+                (0..count as u32).filter(|place| name(*place as usize) == stream).collect()
             }
             count => {
                 self.by_stream.get_or_init(|| ByStream::new(count, name)).of(stream, name).into()

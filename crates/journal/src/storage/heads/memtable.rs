@@ -57,7 +57,9 @@ impl Memtable {
 
     /// Writes a record, or marks it as deleted.
     pub(crate) fn put_record(&mut self, key: &StreamName, head: Option<RecordHead>) {
-        if let Some((_, kept)) = head.as_ref().and_then(|it| KeptFrom::of_record(key, &it.value)) {
+        if let Some((_, kept)) =
+            head.as_ref().and_then(|head| KeptFrom::of_record(key, &head.value))
+        {
             self.forgotten_upto = self.forgotten_upto.max(kept.offset);
         }
         // An insert into `record_keys` costs more than this lookup, and a saga writes its record for each step.

@@ -99,8 +99,10 @@ impl History {
                 let by_stream = self.by_stream(offset);
                 let event = |place: usize| self.event(start + place);
                 let own = by_stream.of(stream.as_str(), |place| self.stream_of(start + place));
-                for place in
-                    walk.select(offset, own, |it| (event(it).index, event(it).version)).iter().rev()
+                for place in walk
+                    .select(offset, own, |place| (event(place).index, event(place).version))
+                    .iter()
+                    .rev()
                 {
                     events.extend(recorded(event(*place as usize)));
                 }
@@ -140,8 +142,9 @@ impl History {
         let effect = self.stored(offset)?;
         let all = self.events_at(offset);
         let event = |place: usize| self.event(all.start + place);
-        let (places, rest) =
-            next_part((scan, limit), offset, all.len(), |it| (event(it).index, event(it).version));
+        let (places, rest) = next_part((scan, limit), offset, all.len(), |place| {
+            (event(place).index, event(place).version)
+        });
         Some((places.map(|place| self.recorded_event(event(place), effect)).collect(), rest))
     }
 

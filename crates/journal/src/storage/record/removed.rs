@@ -42,13 +42,16 @@ impl RemovedParts {
 
     /// True if it fits a record in which `remaining` writes remain.
     pub(super) fn leaves_writes(&self, remaining: usize) -> bool {
-        self.writes.is_empty() || self.writes.iter().filter(|it| !**it).count() == remaining
+        self.writes.is_empty()
+            || self.writes.iter().filter(|is_removed| !**is_removed).count() == remaining
     }
 
     /// The index that the remaining event number `index` had in its effect.
     pub(crate) fn original_index(&self, index: usize) -> u32 {
         // `events[place] - place` is the number of remaining events before the removed event at `place`.
-        let low = partition_point(self.events.len(), |it| self.events[it] as usize - it <= index);
+        let low = partition_point(self.events.len(), |place| {
+            self.events[place] as usize - place <= index
+        });
         // The number of events is limited by the size of an entry.
         (index + low) as u32
     }

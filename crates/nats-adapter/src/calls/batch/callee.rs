@@ -147,7 +147,9 @@ fn take_ready(
 impl Begun {
     async fn answer(self, client: &Client) -> (Subject, EncodedPart) {
         let Self { reply, number, response } = self;
-        let encode = |it: CallResponse| EncodedPart::new(number, it.status, &it.headers, &it.body);
+        let encode = |response: CallResponse| {
+            EncodedPart::new(number, response.status, &response.headers, &response.body)
+        };
         let part = encode(response.await.unwrap_or_else(wire::stopped));
         match wire::check_size("answer", part.message_bytes(), client) {
             Ok(()) => (reply, part),

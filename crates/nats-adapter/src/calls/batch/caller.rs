@@ -88,7 +88,9 @@ impl Batcher {
         if calls.inbox.is_none() {
             calls.inbox = self.start(connection);
         }
-        let Some(inbox) = calls.inbox.as_ref().map(|it| it.replace('*', callee)) else { return };
+        let Some(inbox) = calls.inbox.as_ref().map(|inbox| inbox.replace('*', callee)) else {
+            return;
+        };
         let route = |subject: &String| Arc::new(Route { subject: subject.as_str().into(), inbox });
         calls.routes.entry(subject).or_insert_with_key(route);
     }
@@ -187,7 +189,7 @@ impl Batcher {
                 Some(message) = answers.next() => self.receive(&message),
                 Ok(()) = losses.changed() => {
                     let lost = || Batched::Lost("the connection was lost");
-                    self.calls.lock().end_all(|it| it.batch.is_some(), lost);
+                    self.calls.lock().end_all(|call| call.batch.is_some(), lost);
                 }
                 else => return,
             }
@@ -198,12 +200,15 @@ impl Batcher {
     fn receive(&self, message: &Message) {
         let Some((inbox, batch)) = message.subject.rsplit_once('.') else { return };
         let Ok(batch) = batch.parse() else { return };
-        let is_in_batch = |it: &Waiting| it.batch == Some(batch) && it.route.inbox == inbox;
+        let is_in_batch = |call: &Waiting| call.batch == Some(batch) && call.route.inbox == inbox;
         if is_refusal(message) {
             let mut calls = self.calls.lock();
-            let route =
-                calls.waiting.values().find(|it| is_in_batch(it)).map(|it| it.route.clone());
-            route.iter().for_each(|it| drop(calls.routes.remove(it.subject.as_str())));
+            let route = calls
+                .waiting
+                .values()
+                .find(|call| is_in_batch(call))
+                .map(|call| call.route.clone());
+            route.iter().for_each(|route| drop(calls.routes.remove(route.subject.as_str())));
             return calls.end_all(is_in_batch, || Batched::Declined);
         }
         let Some(answers) = format::unpack(&message.payload) else {
@@ -222,7 +227,7 @@ impl Batcher {
 /// True if no node serves the subject, or if the node has answered the batch as one request.
 fn is_refusal(message: &Message) -> bool {
     message.status == Some(StatusCode::NO_RESPONDERS)
-        || message.headers.as_ref().is_some_and(|it| it.get(header::STATUS).is_some())
+        || message.headers.as_ref().is_some_and(|headers| headers.get(header::STATUS).is_some())
 }
 
 impl Calls {
@@ -242,7 +247,7 @@ impl Calls {
 
     /// The call with this number, if it was sent to the callee of `inbox`.
     fn take_answered(&mut self, number: u64, inbox: &str) -> Option<Waiting> {
-        let is_its = |it: &Waiting| it.batch.is_some() && it.route.inbox == inbox;
+        let is_its = |call: &Waiting| call.batch.is_some() && call.route.inbox == inbox;
         match self.waiting.entry(number) {
             Entry::Occupied(it) if is_its(it.get()) => Some(it.remove()),
             _ => None,
@@ -250,7 +255,7 @@ impl Calls {
     }
 
     fn end_all(&mut self, is_meant: impl Fn(&Waiting) -> bool, how: impl Fn() -> Batched) {
-        self.waiting.extract_if(|_, it| is_meant(it)).for_each(|(_, it)| it.end(how()));
+        self.waiting.extract_if(|_, call| is_meant(call)).for_each(|(_, call)| call.end(how()));
     }
 }
 

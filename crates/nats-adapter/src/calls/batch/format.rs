@@ -112,8 +112,8 @@ pub(in crate::calls) fn request_headers() -> HeaderMap {
 }
 
 pub(in crate::calls) fn is_batch(request: &Message) -> bool {
-    let media = request.headers.as_ref().and_then(|it| it.get(header::CONTENT_TYPE));
-    media.is_some_and(|it| it.as_str() == MEDIA)
+    let media = request.headers.as_ref().and_then(|headers| headers.get(header::CONTENT_TYPE));
+    media.is_some_and(|media| media.as_str() == MEDIA)
 }
 
 /// Adds the offer to the headers of a response, if there is room for it.

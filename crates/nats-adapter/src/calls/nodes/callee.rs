@@ -73,7 +73,7 @@ impl NodeAddress {
         let Some(mut calls) = self.calls.take() else { return Vec::new() };
         // It fails only if the client has ended, and then so has the subscription.
         let _ = calls.drain().await;
-        calls.collect::<Vec<_>>().await.into_iter().filter_map(|it| self.read(it)).collect()
+        calls.collect::<Vec<_>>().await.into_iter().filter_map(|call| self.read(call)).collect()
     }
 
     /// Calls were lost with the connection. Their callers notice that when the former address falls silent.
@@ -91,7 +91,7 @@ impl NodeAddress {
 
     fn answer(&self, ping: Message) {
         if let Some(caller) = wire::sender_of(&ping.subject)
-            && let Some(reply) = ping.reply.filter(|it| wire::is_inbox_of(it, caller))
+            && let Some(reply) = ping.reply.filter(|reply| wire::is_inbox_of(reply, caller))
         {
             let prefix = if self.calls.is_some() { "" } else { wire::LEAVING };
             let answer = format!("{prefix}{}", self.address_for(caller));

@@ -94,7 +94,7 @@ impl Callees {
         let proof = {
             let mut proofs = self.proofs.lock();
             let proof = proofs.entry(subject.to_owned()).or_default();
-            if proof.get().is_some_and(|it| it.until <= Instant::now()) {
+            if proof.get().is_some_and(|proof| proof.until <= Instant::now()) {
                 *proof = Arc::default();
             }
             proof.clone()
@@ -104,7 +104,8 @@ impl Callees {
 
     /// Notes that a node lacks the permit for `subject`, as one does that has just joined.
     pub(in crate::calls) fn forget_permit(&self, subject: &str) {
-        if let Some(proof) = self.proofs.lock().get_mut(subject).filter(|it| it.initialized()) {
+        if let Some(proof) = self.proofs.lock().get_mut(subject).filter(|proof| proof.initialized())
+        {
             *proof = Arc::default();
         }
     }
@@ -115,11 +116,11 @@ impl Callees {
         loop {
             tokio::select! {
                 biased;
-                Ok(()) = losses.changed() => self.rosters.lock().values().for_each(|it| it.clear()),
+                Ok(()) = losses.changed() => self.rosters.lock().values().for_each(|roster| roster.clear()),
                 Some(answer) = answers.next() => self.receive(&answer),
                 Ok(()) = denials.changed() => {
                     let rosters = self.rosters.lock();
-                    let denied = rosters.iter().filter(|it| denials.borrow().denies_pings_to(it.0));
+                    let denied = rosters.iter().filter(|roster| denials.borrow().denies_pings_to(roster.0));
                     denied.for_each(|(_, roster)| roster.stop_waiting());
                 }
                 else => return,
@@ -159,7 +160,7 @@ async fn prove(
     }
     let copies = if is_denied() { 0 } else { PROOF_COPIES };
     let mut answers: FuturesUnordered<_> =
-        (0..copies).filter_map(send).map(|it| it.response()).collect();
+        (0..copies).filter_map(send).map(|request| request.response()).collect();
     let kept = |is_accepted, time| Proof { is_accepted, until: Instant::now() + time };
     let mut accepted = None;
     let mut wait = FIRST_WAIT;

@@ -118,7 +118,7 @@ impl JoinClient {
         if wanted.is_empty() || self.is_unconfirmed() {
             wanted.extend(self.configured.iter().cloned());
         } else if wanted.iter().any(|stored| *stored != self.address && !is_connected(stored)) {
-            let linked = self.configured.iter().filter(|it| self.linked.contains(*it));
+            let linked = self.configured.iter().filter(|address| self.linked.contains(*address));
             wanted.extend(linked.filter(|address| is_connected(address)).cloned());
         }
         wanted.extend(self.leader.clone());

@@ -65,7 +65,7 @@ impl Serve for PeerRequestRouter {
             },
             Topic::Application if !is_member() => return reject_non_member(from),
             Topic::Application => {
-                log.inspect(|it| it.log.note_waiting(from.id));
+                log.inspect(|running| running.log.note_waiting(from.id));
                 self.application.get().map(|handler| handler.serve(from, topic, request))
             }
             _ if log.is_some_and(|log| log.join.has_id_of_other(from)) => {

@@ -83,7 +83,8 @@ pub(super) fn is_named(name: &str, end: &str) -> bool {
 }
 
 pub(super) fn is_data(name: &str, end: &str) -> bool {
-    let is_number = |stem: &str| stem.len() == 16 && stem.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_number =
+        |stem: &str| stem.len() == 16 && stem.bytes().all(|byte| byte.is_ascii_hexdigit());
     // A compacted segment of the history has a second number.
     let is_number =
         |stem: &str| stem.splitn(if end == ".history" { 2 } else { 1 }, '-').all(is_number);

@@ -75,7 +75,7 @@ impl BackupStore {
             self.files.create_dir(&dir).await.at(&dir)?;
         }
         let period = |at: Timestamp| at.as_millis() / LISTING_INTERVAL_MS;
-        let is_listing_due = base.as_ref().is_some_and(|it| period(it.at) != period(origin.at));
+        let is_listing_due = base.as_ref().is_some_and(|base| period(base.at) != period(origin.at));
         let mut upload = Upload::new(self, new.number, base, check_cancelled);
         upload.check_base(is_thorough || is_listing_due)?;
         upload.run(&mut source, &mut new).await?;
@@ -177,7 +177,7 @@ impl BackupStore {
         manifest: &Manifest,
         origin: &BackupOrigin,
     ) -> Result<Option<BackupManifest>, BackupError> {
-        let newest = self.first_intact(&mut catalog.newest_first().map(|it| it.number))?;
+        let newest = self.first_intact(&mut catalog.newest_first().map(|entry| entry.number))?;
         let Some(mut newest) = newest else { return Ok(None) };
         if newest.manifest.incarnation != manifest.incarnation
             && let Some(own) = catalog.newest_manifest_of(self, manifest.incarnation)?

@@ -51,7 +51,7 @@ impl Catalog {
         };
         let mut catalog = Self { backups: Vec::new() };
         for &number in numbers {
-            if let Ok(place) = cached.binary_search_by_key(&number, |it| it.number) {
+            if let Ok(place) = cached.binary_search_by_key(&number, |entry| entry.number) {
                 catalog.backups.push((number, Ok(cached[place])));
                 continue;
             }
@@ -103,7 +103,8 @@ impl Catalog {
         above: u64,
         wanted: &dyn Fn(&Entry) -> bool,
     ) -> Result<Option<u64>, SegmentError> {
-        for (number, entry) in self.backups.into_iter().rev().take_while(|it| it.0 > above) {
+        for (number, entry) in self.backups.into_iter().rev().take_while(|backup| backup.0 > above)
+        {
             match entry {
                 Ok(entry) if wanted(&entry) => return Ok(Some(number)),
                 Err(error @ SegmentError::Io { .. }) if !error.is_corruption() => {
@@ -118,8 +119,8 @@ impl Catalog {
     /// The numbers of the readable backups that are not of the journal `incarnation`. They exist after a restore, after
     /// a start on empty data directories, or when the directory is shared by mistake.
     pub(super) fn of_other_journals(&self, incarnation: u64) -> Vec<u64> {
-        let others = self.newest_first().rev().filter(|it| it.incarnation != incarnation);
-        others.map(|it| it.number).collect::<Vec<_>>()
+        let others = self.newest_first().rev().filter(|entry| entry.incarnation != incarnation);
+        others.map(|entry| entry.number).collect::<Vec<_>>()
     }
 
     /// Logs the backups that are not of the journal `incarnation`, if there are any.

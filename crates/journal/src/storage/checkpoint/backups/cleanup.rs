@@ -117,7 +117,8 @@ impl AddedBackup {
         let mut later_day = None;
         let mut old = Vec::new();
         let own = self.backup.position.incarnation;
-        for entry in self.catalog.newest_first().filter(|it| it.is_thinned && it.incarnation == own)
+        for entry in
+            self.catalog.newest_first().filter(|entry| entry.is_thinned && entry.incarnation == own)
         {
             let day = Some(entry.at_ms / DAY_MS);
             if day == later_day && self.backup.at.as_millis().saturating_sub(entry.at_ms) > DAY_MS {

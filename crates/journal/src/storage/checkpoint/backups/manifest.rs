@@ -173,7 +173,7 @@ impl BackupManifest {
             manifest: Manifest::decode(&message.manifest)?,
             files: decode_pieces(&message.whole_files)?
                 .into_iter()
-                .map(|it| vec![it])
+                .map(|piece| vec![piece])
                 .collect::<Vec<_>>(),
             attached: Vec::new(),
             lacking: message.lacking,
@@ -192,7 +192,8 @@ impl BackupManifest {
         }
         backup.stored().try_fold(0_u64, |sum, piece| sum.checked_add(piece.length))?;
         let kinds = backup.files.iter().map(|file| file.first().map(|first| first.kind));
-        let fits = backup.manifest.pieces().iter().map(|it| Some(PieceKind::of(it))).eq(kinds);
+        let fits =
+            backup.manifest.pieces().iter().map(|piece| Some(PieceKind::of(piece))).eq(kinds);
         fits.then_some(backup)
     }
 }

@@ -234,8 +234,8 @@ impl BackupStore {
             Which::Number(number) => Some(number).filter(|number| numbers.contains(number)),
             Which::Before(time) => {
                 let catalog = Catalog::read(self, &numbers)?;
-                let oldest_ms = catalog.newest_first().map(|it| it.at_ms).min();
-                let found = catalog.find(0, &|it| it.at_ms < time.as_millis())?;
+                let oldest_ms = catalog.newest_first().map(|entry| entry.at_ms).min();
+                let found = catalog.find(0, &|entry| entry.at_ms < time.as_millis())?;
                 if let (None, Some(oldest_ms)) = (found, oldest_ms) {
                     let oldest = catga_vocabulary::Timestamp::from_millis(oldest_ms);
                     return Err(BackupError::NoBackupBefore {

@@ -86,7 +86,7 @@ fn unlisted(
         for number in numbers {
             check_cancelled()?;
             match store.read_if_found(number)? {
-                Some(manifest) => manifest.stored().for_each(|it| _ = unlisted.remove(&it)),
+                Some(manifest) => manifest.stored().for_each(|piece| _ = unlisted.remove(&piece)),
                 // A newer backup has removed it, and may share its pieces.
                 None => is_complete = false,
             }
@@ -108,7 +108,7 @@ async fn sweep_directory(
     let remove = |path: std::path::PathBuf| store.files.remove(&path).at(&path);
     for name in store.list(PIECES)? {
         let is_unfinished = name.ends_with(PART) || name.ends_with(".new");
-        if StoredPiece::of_name(&name).map_or(is_unfinished, |it| unlisted.contains(&it)) {
+        if StoredPiece::of_name(&name).map_or(is_unfinished, |piece| unlisted.contains(&piece)) {
             remove(store.pieces_dir().join(name))?;
         }
     }

@@ -93,19 +93,19 @@ impl<'a> Upload<'a> {
                 }
             }
         }
-        if let Some(first) = self.lost.first().map(|it| self.store.piece_path(it)) {
+        if let Some(first) = self.lost.first().map(|piece| self.store.piece_path(piece)) {
             let count = self.lost.len();
             let first = first.display();
             tracing::warn!(count, %first, "a piece in the backups is corrupt; copying it again");
         }
-        self.base.retain(|_, (_, stored)| !stored.iter().any(|it| self.lost.contains(it)));
+        self.base.retain(|_, (_, stored)| !stored.iter().any(|piece| self.lost.contains(piece)));
         Ok(())
     }
 
     /// A bucket would need a request for each piece, and never stores a part of one.
     fn has_other_length(&self, piece: &StoredPiece) -> bool {
         self.store.is_directory()
-            && self.store.objects.length(&piece.object()).is_ok_and(|it| it != piece.length)
+            && self.store.objects.length(&piece.object()).is_ok_and(|length| length != piece.length)
     }
 
     fn is_lost(&self, piece: &StoredPiece) -> Result<bool, BackupError> {
@@ -209,7 +209,7 @@ impl<'a> Upload<'a> {
         if !continues_tail(&source.segment(number).ok()?, before, tail).ok()? {
             return None;
         }
-        let small = stored.iter().rev().take_while(|it| it.length < JOINED_BYTES).count();
+        let small = stored.iter().rev().take_while(|piece| piece.length < JOINED_BYTES).count();
         let (large, small) = stored.split_at(stored.len() - small);
         if small.len() < UNJOINED_MAX && tail.end - length_of(large) < JOINED_BYTES {
             return Some((stored.clone(), Vec::new()));

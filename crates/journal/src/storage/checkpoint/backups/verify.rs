@@ -103,7 +103,9 @@ impl<'a> Verifier<'a> {
     }
 
     fn are_intact(&self, pieces: &[StoredPiece]) -> bool {
-        pieces.iter().all(|stored| self.pieces.get(stored).is_some_and(|it| it.fault.is_none()))
+        pieces
+            .iter()
+            .all(|stored| self.pieces.get(stored).is_some_and(|checked| checked.fault.is_none()))
     }
 }
 
@@ -148,7 +150,8 @@ pub(super) fn verify(
     reports.extend(erased_people(store, is_listed, most_erased)?);
     for name in names.iter().filter(|name| is_of_node(name)) {
         let found = unless_outage(store, erased_lists::read_one(store, name))?;
-        let found = found.map(|it| counted_noun(it.unwrap_or_default().count(), "erased person"));
+        let found =
+            found.map(|list| counted_noun(list.unwrap_or_default().count(), "erased person"));
         reports.push(FileReport::new(store.dir.join(name), found));
     }
     reports.extend(needed_pieces(store, &verifier.pieces));
@@ -197,7 +200,7 @@ pub(super) fn faults(
     verifier.check(backup)?;
     let checked = verifier.pieces.iter();
     Ok(checked
-        .filter_map(|(stored, it)| Some(report(stored, it.fault.as_ref()?)))
+        .filter_map(|(stored, piece)| Some(report(stored, piece.fault.as_ref()?)))
         .collect::<Vec<_>>())
 }
 

@@ -15,7 +15,7 @@ impl LogWriter {
         len: usize,
         shared: &LogShared,
     ) -> Result<(), SegmentError> {
-        let next = match self.spare.take().filter(|it| it.has_room(len + ROLL_BYTES)) {
+        let next = match self.spare.take().filter(|spare| spare.has_room(len + ROLL_BYTES)) {
             Some(spare) => spare,
             None => {
                 // The collected records need not wait for the space of the next segment.
