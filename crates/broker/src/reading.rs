@@ -39,7 +39,8 @@ pub type Readings = BoxStream<'static, Result<Reading, Unavailable>>;
 impl Bookmark {
     /// A proof from the id, the key and the body of `message`, and from its `time` if the broker has one.
     pub fn proof_of(message: &BrokerMessage, time: u64) -> u64 {
-        let [id, key] = [&message.id, &message.key].map(|it| it.as_deref().unwrap_or_default());
+        let id = message.id.as_deref().unwrap_or_default();
+        let key = message.key.as_deref().unwrap_or_default();
         let parts = [id.as_bytes(), key.as_bytes(), &message.body];
         parts.iter().fold(time, |hash, part| xxh3_64_with_seed(part, hash)).max(1)
     }

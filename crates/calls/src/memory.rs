@@ -18,7 +18,8 @@ use crate::{
 /// # Example
 /// ```
 /// let calls = catga_calls::MemoryCalls::new();
-/// let (for_orders, for_payments) = (calls.of("orders"), calls.of("payments"));
+/// let for_orders = calls.of("orders");
+/// let for_payments = calls.of("payments");
 /// ```
 #[derive(Clone, Default)]
 pub struct MemoryCalls(Arc<Mutex<State>>);

@@ -109,7 +109,7 @@ impl Connector {
         let this = self.clone();
         let (mut sender, receiver) = oneshot::channel();
         self.spawn(Box::pin(async move {
-            let proxy = this.proxies.for_url(&url).filter(|_| address.is_none());
+            let proxy = if address.is_none() { this.proxies.for_url(&url) } else { None };
             let opened = Box::pin(this.open(&url, address, proxy, peer));
             let opened = tokio::select! {
                 opened = timeout(&*this.host, this.timeout, opened) => opened,
@@ -192,7 +192,7 @@ impl Connector {
         if !is_tls(url) {
             return Ok(plain);
         }
-        let own = self.tls.as_ref().filter(|_| peer == Peer::Server);
+        let own = if peer == Peer::Server { self.tls.as_ref() } else { None };
         let config = match own.or(self.system_tls.get()) {
             Some(config) => config,
             None => {

@@ -64,7 +64,10 @@ impl Config {
         }
         let mut reader = SettingReader::new(&self.entries);
         let value = section::read(&mut reader, &key);
-        value.filter(|_| reader.faults.is_empty()).ok_or(ConfigError { faults: reader.faults })
+        match value {
+            Some(value) if reader.faults.is_empty() => Ok(value),
+            _ => Err(ConfigError { faults: reader.faults }),
+        }
     }
 
     /// The settings of the framework, in typed sections.
@@ -80,11 +83,12 @@ impl Config {
 
     /// Where a setting is blank, if no source gives it a value. Such a setting counts as not set.
     pub fn blank_origin(&self, path: &str) -> Option<&Origin> {
+        if Self::variable_of(path).is_some_and(|name| self.variables.is_set(name)) {
+            return None;
+        }
         let key = SettingKey::parse(path);
-        let given = || self.entries.iter().filter(|entry| entry.key == key);
-        let is_set = Self::variable_of(path).is_some_and(|name| self.variables.is_set(name));
-        let blank = given().find(|entry| trimmed(&entry.value.text()).is_empty());
-        blank.filter(|_| !is_set).map(|entry| &entry.origin)
+        let mut given = self.entries.iter().filter(|entry| entry.key == key);
+        given.find(|entry| trimmed(&entry.value.text()).is_empty()).map(|entry| &entry.origin)
     }
 
     /// The name of the variable of a setting of the framework, such as `PORT` for `http.port`.

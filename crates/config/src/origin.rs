@@ -19,7 +19,10 @@ impl Origin {
     /// Reads the origin that `Config::variables` has under the `path` of a setting.
     pub(crate) fn stored(variables: &Environment, path: &'static str) -> Option<Self> {
         // A path without a dot may be a variable of the program.
-        let text = variables.shared_secret(path).ok()?.filter(|_| path.contains('.'))?;
+        if !path.contains('.') {
+            return None;
+        }
+        let text = variables.shared_secret(path).ok()??;
         Some(match text.rsplit_once(':').map(|(file, line)| (file, line.parse())) {
             Some((file, Ok(line))) => Self::File(file.into(), line),
             _ if text == "code" => Self::Code,

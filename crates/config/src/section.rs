@@ -198,7 +198,7 @@ impl<'r, 'a> SettingDeserializer<'r, 'a> {
         let (highest, lower): (Vec<&SourceEntry>, Vec<_>) =
             entries.into_iter().partition(|entry| entry.origin.rank() == rank);
         let variant_of = |entry: &SourceEntry| Some(self.key.child(entry.key.names.get(depth)?));
-        let variant = variant_of(highest[0]).filter(|_| self.found.is_none());
+        let variant = if self.found.is_none() { variant_of(highest[0]) } else { None };
         let overridden = lower.into_iter().filter(|entry| variant_of(entry) != variant);
         let overridden: Vec<_> = overridden.map(|entry| entry.key.clone()).collect();
         self.reader.known.extend(overridden);

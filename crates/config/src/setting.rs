@@ -47,7 +47,8 @@ pub(crate) fn load_variable(setting: &mut dyn Loadable, variables: &Environment)
 
 impl<T> Loadable for Setting<T> {
     fn set(&mut self, variables: &Environment, origin: Origin) -> Option<&'static str> {
-        (self.any.origin, self.any.is_set) = (Some(origin), variables.is_set(self.variable()));
+        self.any.origin = Some(origin);
+        self.any.is_set = variables.is_set(self.variable());
         self.value = if self.declaration.is_protection && !self.is_set {
             Err(self.error("it is blank, so its protection would be off: set it, or remove it"))
         } else {

@@ -201,9 +201,9 @@ fn parse_brokers(text: &str) -> Result<Vec<String>, &'static str> {
             );
         }
         let address = address.trim_end_matches('/');
-        let (host, port) = match address.rsplit_once(':').filter(|_| !address.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().unwrap_or(0)),
-            None => (address, DEFAULT_PORT),
+        let (host, port) = match address.rsplit_once(':') {
+            Some((host, port)) if !address.ends_with(']') => (host, port.parse().unwrap_or(0)),
+            _ => (address, DEFAULT_PORT),
         };
         let is_name = !host.is_empty() && !host.contains(['@', '/']);
         if is_name && port != 0 && (host.starts_with('[') || !host.contains(':')) {

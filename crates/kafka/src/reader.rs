@@ -135,7 +135,8 @@ impl PartitionReader {
             }
             Fetched::Record { offset, message, proof } => {
                 self.next = Bookmark { offset: offset.saturating_add(1), proof };
-                (self.told, self.reported) = (self.next.offset, self.behind());
+                self.reported = self.behind();
+                self.told = self.next.offset;
                 let entry = Entry { offset, behind: self.reported, message: *message };
                 return Ok(Some(Reading::entry(entry, proof)));
             }

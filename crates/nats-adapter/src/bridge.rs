@@ -21,7 +21,8 @@ use crate::{NatsConnection, NatsOptions};
 /// use catga_nats_adapter::{JetStream, NatsOptions};
 ///
 /// let nats = JetStream::new(NatsOptions::new("tls://nats:4222").user("shop", "secret"));
-/// let (events, commands) = (nats.subject("events"), nats.stream("COMMANDS"));
+/// let events = nats.subject("events");
+/// let commands = nats.stream("COMMANDS");
 /// ```
 #[derive(Clone, Debug)]
 pub struct JetStream(NatsOptions);

@@ -128,15 +128,17 @@ async fn consume(
 fn delivery(delivered: lapin::message::Delivery, mut consumer: Consumer) -> Delivery {
     let lapin::message::Delivery { properties, routing_key, data, acker, .. } = delivered;
     let acknowledge = Box::pin(async move {
-        // After a timeout, RabbitMQ 4.3 cancels the consumer and ignores this. No other news precedes an acknowledgement.
+        // After a timeout, RabbitMQ 4.3 cancels the consumer and ignores this. Only a cancellation can arrive before it.
         let is_cancelled = consumer.next().now_or_never().is_some();
-        match acker.ack(BasicAckOptions::default()).await.map_err(Unavailable::new)? {
-            true if is_cancelled => Err(Unavailable::new(
-                "the broker has cancelled the consumer: its queue is deleted, or `consumer_timeout` has passed",
-            )),
-            true => Ok(()),
-            false => Err(Unavailable::new("the channel has closed")),
+        if !acker.ack(BasicAckOptions::default()).await.map_err(Unavailable::new)? {
+            return Err(Unavailable::new("the channel has closed"));
         }
+        if is_cancelled {
+            return Err(Unavailable::new(
+                "the broker has cancelled the consumer: its queue is deleted, or `consumer_timeout` has passed",
+            ));
+        }
+        Ok(())
     });
     Delivery { message: received(&properties, routing_key.as_str(), data), acknowledge }
 }

@@ -22,7 +22,8 @@ use crate::{RabbitExchange, RabbitQueue, socket, urls};
 /// use catga_rabbitmq::RabbitMq;
 ///
 /// let rabbit = RabbitMq::new("amqps://mq1,mq2/shop").user("orders", "secret").tls_ca("ca.pem");
-/// let (events, commands) = (rabbit.exchange("events"), rabbit.queue("commands"));
+/// let events = rabbit.exchange("events");
+/// let commands = rabbit.queue("commands");
 /// ```
 #[derive(Clone)]
 pub struct RabbitMq {

@@ -44,11 +44,13 @@ pub(crate) fn properties(
     let copies = message.attributes.iter().map(|(name, value)| (format!("ce-{name}"), value));
     let copies = Vec::from_iter(copies.filter(|(name, _)| !headers.contains_key(name)));
     bytes += copies.iter().map(|(name, value)| name.len() + value.len() + 6).sum::<usize>();
-    for (name, value) in copies.into_iter().filter(|_| bytes <= bytes_max) {
-        headers.insert(
-            short("the name of a header", &name)?,
-            AMQPValue::LongString(value.as_str().into()),
-        );
+    if bytes <= bytes_max {
+        for (name, value) in copies {
+            headers.insert(
+                short("the name of a header", &name)?,
+                AMQPValue::LongString(value.as_str().into()),
+            );
+        }
     }
     let mut properties =
         BasicProperties::default().with_delivery_mode(PERSISTENT).with_headers(headers);

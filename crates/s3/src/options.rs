@@ -42,7 +42,8 @@ pub(crate) type OptionError = Box<dyn std::error::Error + Send + Sync>;
 /// use catga_journal::Backups;
 /// use catga_s3::S3;
 ///
-/// # let (id, secret) = ("id", "secret");
+/// # let id = "id";
+/// # let secret = "secret";
 /// let bucket = S3::new("s3://backups/shop").endpoint("https://s3.example.com").credentials(id, secret);
 /// let backups = Backups::from(bucket).keep(30);
 /// ```
@@ -163,7 +164,8 @@ impl From<S3> for Backups {
 catga_host::debug_fields!(S3 { region, timeout, .. });
 
 fn parse_endpoint(name: &str, url: &str) -> Result<Uri, String> {
-    let parsed = url.parse::<Uri>().ok().filter(|_| !may_have_secret(url) && !url.contains('#'));
+    let is_plain = !may_have_secret(url) && !url.contains('#');
+    let parsed = if is_plain { url.parse::<Uri>().ok() } else { None };
     parsed.filter(|url| matches!(url.scheme_str(), Some("http" | "https"))).ok_or_else(|| {
         format!(
             "{name} must be a URL such as https://s3.example.com, without credentials or a query"

@@ -89,8 +89,11 @@ impl RunningSum {
 
     /// The last call in a transaction.
     pub(crate) fn store(&self, writer: &Connection) -> Result<()> {
-        let sum = self.0.lock().take().filter(|_| !writer.is_autocommit());
-        sum.map_or(Ok(()), |sum| store(writer, sum))
+        let sum = self.0.lock().take();
+        match sum {
+            Some(sum) if !writer.is_autocommit() => store(writer, sum),
+            _ => Ok(()),
+        }
     }
 }
 

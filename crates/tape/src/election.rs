@@ -127,12 +127,12 @@ async fn try_claim(shared: &Arc<TapeShared>, view: &DriverView) {
         Err(_) => return shared.host.sleep(timing.heartbeat_interval).await,
     };
     let now = shared.view().clone();
-    let (reason, last_counted) = match is_vacant(&now) {
-        true => (ClaimReason::Vacant, None),
-        false if now.heard_at == view.heard_at => {
-            (ClaimReason::Silence, Some(view.cursor.last_counted))
-        }
-        false => return,
+    let (reason, last_counted) = if is_vacant(&now) {
+        (ClaimReason::Vacant, None)
+    } else if now.heard_at == view.heard_at {
+        (ClaimReason::Silence, Some(view.cursor.last_counted))
+    } else {
+        return;
     };
     if is_candidate(shared, &now) {
         claim(shared, reason, view.cursor.term, last_counted, end).await;

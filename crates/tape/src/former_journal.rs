@@ -37,7 +37,8 @@ impl FormerJournal {
         let described = backup.backup();
         let number = described.number;
         let is_of_current = described.position.incarnation == current;
-        let bookmark = backup.bookmark().and_then(Bookmark::decode).filter(|_| is_of_current);
+        let bookmark =
+            if is_of_current { backup.bookmark().and_then(Bookmark::decode) } else { None };
         let is_ahead = setup.retry(|| is_ahead(setup, &*tape, bookmark.as_ref())).await?;
         let why = match (self.running.first(), is_ahead) {
             (None, false) => return Ok(()),

@@ -12,7 +12,8 @@
 //! use catga_tape::{Options, simulated::Server};
 //!
 //! catga_virtual_host::run(1, async |host| {
-//!     let (host, name): (Arc<dyn Host>, _) = (host, NodeName::new("node1"));
+//!     let host: Arc<dyn Host> = host;
+//!     let name = NodeName::new("node1");
 //!     let (store, courier) = Server::new(host.clone(), 1).connect(&host, name.clone());
 //!     let options = Options::new("shop", name).with_data_dir("/data");
 //!     let node = catga_tape::open(host, store, courier, options).await?;

@@ -114,7 +114,11 @@ impl TapeLog {
             log.shutdown().await;
             return Err(fault);
         }
-        log.dir.iter().filter(|_| log.shared.lost.get().is_none()).for_each(DataDir::forget_loss);
+        if let Some(dir) = &log.dir
+            && log.shared.lost.get().is_none()
+        {
+            dir.forget_loss();
+        }
         // Exchange status with the peers before this node begins to serve.
         heartbeats::survey(&log.shared).await;
         if is_new && let Err(fault) = log.end_first_start().await {

@@ -191,7 +191,8 @@ impl Peers {
             (view.cursor.clone(), view.is_leader_gone)
         };
         let within = shared.options.timing.answer_timeout;
-        match cursor.leader.as_ref().filter(|_| !is_gone) {
+        let leader = if is_gone { None } else { cursor.leader.as_ref() };
+        match leader {
             None => return Err("no leader is known".to_owned()),
             Some(leader) if leader.name == *to => {}
             Some(_) if shared.leads_at(&cursor) => transfer::pass_to(shared, to).await?,

@@ -110,7 +110,9 @@ impl NodeTracer {
     /// The current span of the program's own SDK.
     fn span_of_program(&self) -> Option<TraceContext> {
         let (trace, state) = self.tracer.0.exporter.as_ref()?.current_span()?;
-        if let Some(state) = state.filter(|_| trace.flags & SAMPLED != 0) {
+        if let Some(state) = state
+            && trace.flags & SAMPLED != 0
+        {
             self.tracer.0.states.note(trace.trace_id, state);
         }
         Some(trace)

@@ -233,7 +233,9 @@ impl Resolution {
             Err(error) => Some(error),
         };
         self.next = now + if self.found.is_empty() { RETRY_PAUSE } else { REFRESH_PAUSE };
-        if let Some(why) = problem.as_ref().filter(|_| problem != self.problem && !name.is_empty())
+        if let Some(why) = &problem
+            && problem != self.problem
+            && !name.is_empty()
         {
             let known = self.found.len();
             tracing::warn!(

@@ -103,8 +103,9 @@ impl Header {
         let kind = kind_of(kind).ok_or(ReadError::Header)?;
         let of_request =
             matches!(kind, FrameType::Request | FrameType::Response | FrameType::Failure);
-        let (topic, no_topic) = (topic_of(topic), topic == 0);
-        let is_invalid = if of_request { topic.is_none() } else { !no_topic };
+        let has_topic = topic != 0;
+        let topic = topic_of(topic);
+        let is_invalid = if of_request { topic.is_none() } else { has_topic };
         if flags & !(LAST | MAYBE_EXECUTED) != 0 || zero != 0 || is_invalid {
             return Err(ReadError::Header);
         }

@@ -243,7 +243,7 @@ impl Peers for PeerTransport {
 
     fn round_trip(&self, address: &Address) -> Option<Duration> {
         let stats = self.0.shared.link(address)?.stats();
-        stats.round_trip.filter(|_| matches!(stats.state, LinkState::Up(_)))
+        if matches!(stats.state, LinkState::Up(_)) { stats.round_trip } else { None }
     }
 }
 

@@ -31,7 +31,9 @@ impl Trust {
         };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(pinned.iter().cloned());
-        if let Some(path) = options.ca.as_ref().filter(|_| roots.is_empty()) {
+        if let Some(path) = &options.ca
+            && roots.is_empty()
+        {
             return Err(no_valid_certificate(path));
         }
         let accepts_legacy = options.accepts_legacy && options.ca.is_some();

@@ -55,7 +55,7 @@ pub async fn log_faults<H: LogHarness>(harness: H, seed: u64) -> Check {
         step(&mut fixture, &mut random, &mut unreachable).await;
         for offer in &clients {
             let node = random.below(fixture.nodes());
-            let node = fixture.harness.leader().filter(|_| node > 0).unwrap_or(node);
+            let node = if node > 0 { fixture.harness.leader().unwrap_or(node) } else { node };
             offer.send_replace(fixture.client(node).map(Arc::new));
         }
         wait_for_progress(&fixture, &mut random).await;
@@ -103,8 +103,10 @@ async fn step<H: LogHarness>(
     let abilities = fixture.harness.abilities();
     let minority = (fixture.nodes() - 1) / 2;
     // Half of the faults hit the leader, where they matter most.
-    let leader = fixture.harness.leader().filter(|_| random.below(2) == 0);
-    let node = leader.unwrap_or_else(|| random.below(fixture.nodes()));
+    let node = match fixture.harness.leader() {
+        Some(leader) if random.below(2) == 0 => leader,
+        _ => random.below(fixture.nodes()),
+    };
     match random.below(6) {
         0 if abilities.isolate && unreachable.count() < minority && !unreachable.holds(node) => {
             fixture.harness.isolate(node).await;

@@ -51,10 +51,12 @@ pub async fn log_9_trimming_drops_only_what_restarts_can_do_without<H: LogHarnes
             }
         }
         fixture.acknowledge_many(20).await?;
-        for node in (0..fixture.nodes()).filter(|_| crash) {
-            fixture.crash(node).await;
-            fixture.restart(node).await;
-            fixture.caught_up().await?;
+        if crash {
+            for node in 0..fixture.nodes() {
+                fixture.crash(node).await;
+                fixture.restart(node).await;
+                fixture.caught_up().await?;
+            }
         }
     }
     fixture.judge().await?;

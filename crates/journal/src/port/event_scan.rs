@@ -28,7 +28,7 @@ impl EventScan {
 
     /// True if the event with this index and version at `offset` is still to be read.
     pub(crate) fn is_ahead(&self, offset: Offset, (index, version): (u32, u64)) -> bool {
-        let bound = self.index.filter(|_| offset == self.next_offset());
+        let bound = if offset == self.next_offset() { self.index } else { None };
         version > self.after_version && bound.is_none_or(|bound| (index < bound) == self.is_back)
     }
 

@@ -77,7 +77,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         id: MessageId,
         key: Option<&IdempotencyKey>,
     ) -> BoxFuture<'_, Result<Option<(Offset, u64)>, Fault>> {
-        let (_, _) = (id, key);
+        let _ = (id, key);
         Box::pin(std::future::ready(Ok(None)))
     }
 

@@ -135,7 +135,9 @@ impl Future for Reached<'_> {
 impl Drop for Reached<'_> {
     fn drop(&mut self) {
         // An advance removes the wakers that it passes.
-        if let Some(ticket) = self.ticket.filter(|_| self.mark.get().0 < self.offset) {
+        if let Some(ticket) = self.ticket
+            && self.mark.get().0 < self.offset
+        {
             self.mark.waiting.lock().wakers.remove(&(self.offset, ticket));
         }
     }

@@ -45,7 +45,7 @@ pub(super) fn recorded(
 
 /// The form in which a replica on disk has `key`.
 fn digest(shared: &ReplicaShared, key: Option<&IdempotencyKey>) -> Option<KeyDigest> {
-    key.filter(|_| shared.disk.is_some()).map(KeyDigest::of)
+    if shared.disk.is_some() { key.map(KeyDigest::of) } else { None }
 }
 
 /// What a replica on disk knows of an idempotency key at one moment.

@@ -149,7 +149,8 @@ impl Planner<'_> {
         for sample in 0..samples {
             // Samples one random record per interval, since a fixed stride could coincide with a pattern in the
             // records.
-            let [from, to] = [sample, sample + 1].map(|end| end * sealed.count() / samples);
+            let from = sample * sealed.count() / samples;
+            let to = (sample + 1) * sealed.count() / samples;
             let offset = Offset(sealed.first + from + self.disk.host.random() % (to - from));
             let bytes = self.durable.archive.read(offset).map_err(|e| self.durable.fault(e))?;
             let length = bytes.len();

@@ -106,8 +106,8 @@ async fn round(
     let mut failure = None;
     // On Raft, a checkpoint needs a new entry. No segment is rewritten until the earlier rewrites are checkpointed, to
     // bound disk use.
-    let may_rewrite = is_checkpointed(shared, disk)?;
-    for (request, generation) in due.iter().copied().filter(|_| may_rewrite) {
+    let to_rewrite = if is_checkpointed(shared, disk)? { &due[..] } else { &[] };
+    for &(request, generation) in to_rewrite {
         let rewritten = behind(shared, "compaction", move |shared, disk| {
             Box::pin(compact(shared, disk, request, generation))
         });
@@ -193,7 +193,9 @@ async fn compact(
     let dir = disk.checkpoints.history_dir();
     if let Some(archived) = &disk.archived {
         for source in sources {
-            let (archived, source, path) = (archived.clone(), *source, source.name().path(&dir));
+            let archived = archived.clone();
+            let source = *source;
+            let path = source.name().path(&dir);
             let incarnation = shared.incarnation;
             let node = shared.node.clone();
             let copy = async move {

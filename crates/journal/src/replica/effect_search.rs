@@ -20,7 +20,9 @@ pub(super) fn find(
 ) -> Result<Option<EffectOutline>, Fault> {
     search.upto = search.upto.min(shared.applied.get());
     let left = (search.after, search.upto);
-    if let Some(disk) = shared.disk.as_ref().filter(|_| !search.is_done()) {
+    if let Some(disk) = &shared.disk
+        && !search.is_done()
+    {
         disk.cause_summaries.narrow(search);
     }
     if search.is_done() || left != (search.after, search.upto) {
@@ -72,7 +74,9 @@ fn in_memory(history: &History, search: &EffectSearch) -> Option<Examined> {
     };
     let mut offsets = (window.after.0 + 1..=window.upto.0).map(Offset);
     let found = if search.is_back { offsets.rfind(is_wanted) } else { offsets.find(is_wanted) };
-    window.upto = found.filter(|_| !search.is_back).unwrap_or(window.upto);
+    if !search.is_back {
+        window.upto = found.unwrap_or(window.upto);
+    }
     window.found = found.and_then(|offset| Some((offset, history.record(offset)?)));
     Some(window)
 }

@@ -49,7 +49,9 @@ fn has_removed_events(
     mut after: Offset,
     upto: Offset,
 ) -> Result<bool, Fault> {
-    while let Some(sealed) = durable.archive.sealed_with(after.0 + 1).filter(|_| after < upto) {
+    while after < upto
+        && let Some(sealed) = durable.archive.sealed_with(after.0 + 1)
+    {
         let end = Offset(sealed.last).min(upto);
         let count = if sealed.generation > 0 { end.0 - after.0 } else { 0 };
         for next in durable.archive.records_after(after).take(count as usize) {

@@ -53,7 +53,10 @@ pub(super) fn is_due(shared: &ReplicaShared) -> bool {
 
 /// Why the index degrades the replica, if it does.
 pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
-    let repair = &shared.disk.as_ref().filter(|_| is_due(shared))?.index_repair;
+    let repair = &shared.disk.as_ref()?.index_repair;
+    if !is_due(shared) {
+        return None;
+    }
     Some(match repair.fault() {
         Some(fault) => format!("the index is corrupt, and cannot be rebuilt: {fault}"),
         None => "the index is corrupt, and is being rebuilt from the history".to_owned(),

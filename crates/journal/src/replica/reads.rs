@@ -119,11 +119,11 @@ pub(super) fn stream(
     let after = after.max(mark.read().map_err(storage_fault)?.version.saturating_sub(1));
     while events.pop_if(|oldest| oldest.meta.version <= after).is_some() {}
     let has_all = events.last().is_some_and(|oldest| oldest.meta.version == after + 1);
-    if let Some((frozen, durable)) = older.filter(|_| !has_all) {
+    if !has_all && let Some((frozen, durable)) = older {
         let mut newest_first = frozen.iter().rev();
         let has_all =
             newest_first.any(|history| history.read_stream_backwards(stream, after, &mut events));
-        if let Some(durable) = durable.filter(|_| !has_all) {
+        if !has_all && let Some(durable) = durable {
             durable.read_stream_backwards(shared.incarnation, stream, after, &mut events)?;
         }
     }

@@ -56,7 +56,7 @@ pub(super) fn page<'a>(
             let from = landmark.map_or(WalkFrom::Last, WalkFrom::Effect);
             walk.may_skim = true;
             let mut is_found = run(shared, &mut walk, from).await?;
-            if let Some(restart) = walk.restart().filter(|_| is_found) {
+            if is_found && let Some(restart) = walk.restart() {
                 upto = restart;
                 walk = StreamWalk::new(
                     stream,

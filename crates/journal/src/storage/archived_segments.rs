@@ -125,9 +125,12 @@ impl ArchivedSegments {
             names.iter().copied().filter(|name| name.has(offset)).collect::<Vec<_>>();
         let narrowest = names.iter().map(|name| name.last - name.first).min();
         names.retain(|name| Some(name.last - name.first) == narrowest);
+        if names.len() <= 1 {
+            return Ok(names.pop());
+        }
         let mut fullest = (0, names.first().copied());
         // The lengths of the files do not tell, since only some may be compressed.
-        for name in names.iter().filter(|_| names.len() > 1) {
+        for name in &names {
             let mut bytes = 0;
             let read = self.open(*name).and_then(|file| {
                 read_segment(&file, (name.first, name.last), name.hash, &mut |_, record| {
@@ -287,7 +290,8 @@ impl ArchivedSegments {
     }
 
     fn open(&self, name: ArchivedName) -> Result<SegmentReader, SegmentError> {
-        let (name, path) = (name.file(), self.dir.join(name.file()));
+        let name = name.file();
+        let path = self.dir.join(&name);
         let Some(objects) = self.objects.clone() else {
             return SegmentReader::open(&*self.files, &path, FileKind::History);
         };

@@ -279,12 +279,14 @@ impl DurableState {
             let own = record.places_of(walk.stream);
             let record = &record.record;
             if own.is_empty() {
-                return match from == WalkFrom::Effect(offset) {
-                    true => Ok(WalkEnd::NotInStream),
-                    // The stream was forgotten and compacted during the walk.
-                    false if !record.removed.events.is_empty() => Ok(WalkEnd::Complete),
-                    false => Err(unreadable(offset)),
-                };
+                if from == WalkFrom::Effect(offset) {
+                    return Ok(WalkEnd::NotInStream);
+                }
+                if record.removed.events.is_empty() {
+                    return Err(unreadable(offset));
+                }
+                // The stream was forgotten and compacted during the walk.
+                return Ok(WalkEnd::Complete);
             }
             next = record.before(&own);
             if next.is_some_and(|before| before >= offset) {
@@ -348,7 +350,9 @@ impl Memtable {
             event.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
         }
         record.removed.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
-        if let Some(key) = effect.key.as_ref().filter(|_| !record.removed.answer) {
+        if let Some(key) = &effect.key
+            && !record.removed.answer
+        {
             let id = effect.id;
             let payload_hash = effect.payload_hash;
             let head = KeyHead { id, offset, payload_hash, expires_ms: record.key_expires_ms };

@@ -77,8 +77,10 @@ impl Record {
             links.push(StreamLink { version, previous });
         }
         let Entry { mut effects, elapsed_ms: key_expires_ms, .. } = Entry::decode(&bytes).ok()?;
-        let effect = effects.pop().filter(|_| effects.is_empty())?;
-        let is_valid = effect.events.len() == count && removed.leaves_writes(effect.records.len());
+        let effect = effects.pop()?;
+        let is_valid = effects.is_empty()
+            && effect.events.len() == count
+            && removed.leaves_writes(effect.records.len());
         is_valid.then_some(Self { effect, links, key_expires_ms, removed })
     }
 

@@ -134,13 +134,16 @@ impl<'a> StreamWalk<'a> {
     /// The effect from which a second walk collects the page. Some once this walk has visited more events than the
     /// page needs; it then collects no more events and only records landmarks.
     pub(crate) fn restart(&self) -> Option<Offset> {
+        if !self.may_skim {
+            return None;
+        }
         if let Some(part) = &self.part
             && part.trail.len() > self.limit
         {
-            return part.trail.front().copied().filter(|_| self.may_skim);
+            return part.trail.front().copied();
         }
         let below = self.limit.div_ceil(LANDMARK_EVENTS);
-        self.landmarks.iter().rev().nth(below).copied().filter(|_| self.may_skim)
+        self.landmarks.iter().rev().nth(below).copied()
     }
 
     /// Visits the effect at `offset`, which has `count` events of the stream. `events` contains them, newest first, if
@@ -213,7 +216,7 @@ impl<'a> StreamWalk<'a> {
             PageStart::Newest => self.effects.back(),
             PageStart::Oldest => self.effects.front(),
         };
-        let last = last.filter(|_| is_full).map(|effect| effect.offset);
+        let last = if is_full { last.map(|effect| effect.offset) } else { None };
         let mut events = Vec::with_capacity(self.events);
         events.extend(self.effects.into_iter().flat_map(|effect| effect.events));
         if self.start == PageStart::Oldest {

@@ -33,9 +33,9 @@ impl Host {
             return Err(given.wrong("port", "must have one number, or one for each host"));
         }
         let host = |index: usize| {
-            let [name, address, port] =
-                [names.get(index), addresses.get(index), ports.get(index).or(ports.first())]
-                    .map(|item| item.copied().filter(|item| !item.is_empty()));
+            let name = names.get(index).copied().filter(|name| !name.is_empty());
+            let address = addresses.get(index).copied().filter(|address| !address.is_empty());
+            let port = ports.get(index).or(ports.first()).copied().filter(|port| !port.is_empty());
             let port =
                 port.map_or(Some(DEFAULT_PORT), |text| text.parse().ok().filter(|port| *port > 0));
             let host = Self {

@@ -65,7 +65,10 @@ pub(super) fn find(file: &[u8], key: [&str; 4]) -> Option<Vec<u8>> {
         for wanted in key {
             let is_any = line.starts_with(b"*:");
             let (field, rest) = field(line);
-            line = rest.filter(|_| is_any || field == wanted.as_bytes())?;
+            if !is_any && field != wanted.as_bytes() {
+                return None;
+            }
+            line = rest?;
         }
         Some(field(line).0)
     })

@@ -11,7 +11,7 @@ use crate::server::ConnectError;
 /// Only known codes count as rejections: a pooler also reports a lost server as a statement error.
 pub(super) fn failed(error: &Error, why: &str, location: &Location, names: &Names) -> StoreFailure {
     let schema = &names.schema;
-    let code = error.code().filter(|_| !is_disconnected(error)).map(SqlState::code);
+    let code = if is_disconnected(error) { None } else { error.code().map(SqlState::code) };
     StoreFailure::Rejected(match code.unwrap_or_default() {
         "42P01" | "3F000" => StoreError::Missing(format!("PostgreSQL at {location}: {why}")),
         // No such column, operator or type of a column.

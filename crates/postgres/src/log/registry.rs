@@ -226,8 +226,8 @@ impl Registry {
     pub async fn local_ip(&self, may_be_v6: bool) -> Option<IpAddr> {
         let server = &self.connections.server;
         let host = server.location.hosts.first().filter(|host| !host.is_socket())?;
-        let (host, port) =
-            (host.address.map_or(host.name.clone(), |address| address.to_string()), host.port);
+        let port = host.port;
+        let host = host.address.map_or(host.name.clone(), |address| address.to_string());
         let route = server.thread.spawn(async move {
             let to = lookup_host((host, port)).await.ok()?.find(|to| may_be_v6 || to.is_ipv4())?;
             let any: IpAddr = if to.is_ipv4() {

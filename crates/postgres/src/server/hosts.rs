@@ -47,7 +47,7 @@ impl Hosts {
             let primary = primary.map_err(|_| no_answer(limit))??;
             Ok::<_, ConnectError>((session, target, primary))
         };
-        let before = self.last_primary.lock().clone().filter(|_| needs_primary);
+        let before = if needs_primary { self.last_primary.lock().clone() } else { None };
         let mut errors = Vec::new();
         let mut failed = None;
         if let Some((target, before)) = &before {

@@ -103,7 +103,8 @@ impl Block {
         for (kind, (sql, prepared)) in self.kinds.iter().enumerate() {
             let _ = write!(code, " when '{kind}' then declare");
             for (ty, number) in prepared.params().iter().zip(1..) {
-                let [schema, name] = [ty.schema(), ty.name()].map(|it| it.replace('"', "\"\""));
+                let schema = ty.schema().replace('"', "\"\"");
+                let name = ty.name().replace('"', "\"\"");
                 let value = format!("textout(substr(nullif({values}[{at} + {number}], ''), 2))");
                 let _ = write!(code, r#" "${number}" "{schema}"."{name}" := {value};"#);
             }

@@ -87,12 +87,12 @@ async fn read_rows(
     }
     let client = &session.client;
     let params = Param::all(&query.params);
-    let rows = match session.is_pooled {
+    let rows = if session.is_pooled {
         // It is parsed again, and no error would tell that its columns have changed. So they are described again.
-        true => Either::Left(
-            client.query_typed_raw(&query.sql, params.zip(statement.params().iter().cloned())),
-        ),
-        false => Either::Right(client.query_raw(&statement, params)),
+        let typed = params.zip(statement.params().iter().cloned());
+        Either::Left(client.query_typed_raw(&query.sql, typed))
+    } else {
+        Either::Right(client.query_raw(&statement, params))
     };
     let begin = (!is_new).then(|| client.batch_execute(begin));
     let begin = SentRequest::new(OptionFuture::from(begin)).await;

@@ -178,8 +178,10 @@ impl PostgresTableStore {
 
     async fn run_all(&self, statements: &[Statement]) -> Result<(), TableError> {
         let mut writer = self.writer.lock().await;
-        let is_open = writer.transaction.is_some();
-        let Some(session) = writer.session.as_mut().filter(|_| is_open) else {
+        if writer.transaction.is_none() {
+            return Err(self.no_transaction());
+        }
+        let Some(session) = writer.session.as_mut() else {
             return Err(self.no_transaction());
         };
         let began = Instant::now();

@@ -60,7 +60,7 @@ impl TlsSettings {
         }
         // As in libpq, a CA that is given is used for `require` too.
         let roots = file(given, "sslrootcert", "root.crt")?;
-        let roots = roots.filter(|_| mode >= Mode::Require && !is_system);
+        let roots = if mode >= Mode::Require && !is_system { roots } else { None };
         if mode >= Mode::VerifyCa && roots.is_none() && !is_system {
             return Err(
                 "`sslmode=verify-ca` and `verify-full` need the certificate of the CA: add `sslrootcert=FILE`, or \

@@ -85,10 +85,12 @@ impl JoinHandler {
         if version < engine.active {
             return Ok(JoinAnswer::EngineTooOld(engine.active));
         }
-        match disk_full {
-            _ if peer.id == metrics.id => {}
-            true => self.disk_space.full_peers.add(peer.id),
-            false => self.disk_space.full_peers.remove(peer.id),
+        if peer.id != metrics.id {
+            if disk_full {
+                self.disk_space.full_peers.add(peer.id);
+            } else {
+                self.disk_space.full_peers.remove(peer.id);
+            }
         }
         let known = members.nodes().find(|(id, node)| **id == peer.id || node.name == peer.name);
         let node = Node::new(peer.name.clone(), address.clone(), peer.store).with_version(version);

@@ -39,7 +39,10 @@ pub(crate) fn has_lost(raft: &Raft, peers: &dyn Peers, vote: &Vote) -> bool {
 fn leader_address(metrics: &RaftServerMetrics<TypeConfig>) -> Option<Address> {
     let leader = metrics.vote.leader_id.node_id;
     let follows = metrics.vote.committed && leader != metrics.id;
-    let node = metrics.membership_config.get_node(&leader).filter(|_| follows)?;
+    if !follows {
+        return None;
+    }
+    let node = metrics.membership_config.get_node(&leader)?;
     Some(node.address.as_str().into())
 }
 

@@ -212,10 +212,10 @@ impl Rounds {
         while queue.recv_many(&mut waiters, usize::MAX).await > 0 {
             arrivals.taken(waiters.len());
             let start = Now::now();
-            let answer = match previous.take().filter(|_| Failpoint::ReadIndexReused.is_active()) {
-                Some(previous) => previous,
-                None if self.reads.leads() => self.reads.confirm().await.map(|read| read.log_id),
-                None => self.ask_leader().await,
+            let answer = match previous.take() {
+                Some(previous) if Failpoint::ReadIndexReused.is_active() => previous,
+                _ if self.reads.leads() => self.reads.confirm().await.map(|read| read.log_id),
+                _ => self.ask_leader().await,
             };
             previous = Some(answer.clone()).filter(Result::is_ok);
             // Counted before the answers, so that no caller counts twice.

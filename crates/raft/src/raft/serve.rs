@@ -189,13 +189,13 @@ impl RaftRequestContext {
             let stored = self.raft.server_metrics().borrow_watched().vote;
             *leader = self.election.vote().unwrap_or(stored);
         }
-        let answer = match pre {
-            // With a vote that changes nothing.
-            true if self.election.is_campaigning() => {
-                VoteResponse::new(Vote::new(0, from), None, false)
-            }
-            true => self.raft.pre_vote(request).await.map_err(stopped)?,
-            false => self.raft.vote(request).await.map_err(stopped)?,
+        let answer = if !pre {
+            self.raft.vote(request).await.map_err(stopped)?
+        } else if self.election.is_campaigning() {
+            // Rejects the pre-vote, with a vote that changes nothing.
+            VoteResponse::new(Vote::new(0, from), None, false)
+        } else {
+            self.raft.pre_vote(request).await.map_err(stopped)?
         };
         if !pre && answer.vote_granted {
             self.election.granted();

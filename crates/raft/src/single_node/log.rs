@@ -195,8 +195,10 @@ impl Log for SingleNodeLog {
     }
 
     async fn read_index(&self) -> Result<LogIndex, Fault> {
-        let applied = self.status.applied().filter(|_| self.is_running());
-        applied.as_ref().map(log_index).ok_or_else(|| self.why_stopped())
+        match self.status.applied() {
+            Some(applied) if self.is_running() => Ok(log_index(&applied)),
+            _ => Err(self.why_stopped()),
+        }
     }
 
     fn leadership(&self) -> Leadership {

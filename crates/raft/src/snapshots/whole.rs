@@ -28,7 +28,7 @@ impl Outgoing for OutgoingState {
     }
 
     fn read(&mut self, from: PieceOffset, bytes: usize) -> Result<Bytes, Fault> {
-        let start = usize::try_from(from.offset).ok().filter(|_| from.piece == 0);
+        let start = if from.piece == 0 { usize::try_from(from.offset).ok() } else { None };
         let rest = start.and_then(|start| self.state.get(start..));
         let rest = rest.ok_or_else(|| Fault::internal("the snapshot has no such chunk"))?;
         Ok(self.state.slice_ref(&rest[..bytes.min(rest.len())]))

@@ -14,9 +14,11 @@ pub(crate) struct Address {
 impl Address {
     /// Reads `host` or `host:port`.
     pub(super) fn parse(text: &str, default_port: u16) -> Result<Self, String> {
-        let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)),
-            None => (text, Some(default_port)),
+        let (host, port) = match text.rsplit_once(':') {
+            Some((host, port)) if !text.ends_with(']') => {
+                (host, port.parse().ok().filter(|port| *port > 0))
+            }
+            _ => (text, Some(default_port)),
         };
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
         let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {

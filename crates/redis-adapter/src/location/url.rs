@@ -23,7 +23,10 @@ pub(super) fn read(scheme: &str, rest: &str) -> Result<Options, String> {
     // As in redis-cli, a single word is the password.
     let (user, password) = login.split_once(':').unwrap_or(("", login));
     options.login = Login { user: present(&decode(user)?), password: present(&decode(password)?) };
-    let (rest, fragment) = rest.split_once('#').filter(|_| base.is_some()).unwrap_or((rest, ""));
+    let (rest, fragment) = match rest.split_once('#') {
+        Some(parts) if base.is_some() => parts,
+        _ => (rest, ""),
+    };
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (servers, path) = rest.split_once('/').unwrap_or((rest, ""));
     options.servers = servers.split(',').map(ToOwned::to_owned).collect();

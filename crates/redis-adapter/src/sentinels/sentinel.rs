@@ -81,8 +81,10 @@ impl Sentinel {
 
 async fn report(session: &Session, service: &str) -> RedisResult<Option<Report>> {
     // The epoch first, so that the address is at least as new. During a failover, only the second command has that.
-    let [state, primary, others] = ["MASTER", "GET-MASTER-ADDR-BY-NAME", "SENTINELS"]
-        .map(|question| cmd("SENTINEL").arg(question).arg(service).take());
+    let question = |name: &str| cmd("SENTINEL").arg(name).arg(service).take();
+    let state = question("MASTER");
+    let primary = question("GET-MASTER-ADDR-BY-NAME");
+    let others = question("SENTINELS");
     let (state, primary, others) = join3(
         session.query::<Fields>(&state),
         session.query::<Option<(String, u16)>>(&primary),

@@ -36,9 +36,10 @@ async fn store_1_one_of_racing_swaps_succeeds(subject: &Subject) {
         let results = join_all(swaps).await;
         let lost = results.iter().filter(|result| **result == Ok(false)).count();
         let winner = results.iter().position(|result| *result == Ok(true));
-        let Some(winner) = winner.filter(|_| lost == RACERS - 1) else {
-            panic!("store 1: the race for the revision {revision}: {results:?}");
+        let Some(winner) = winner else {
+            panic!("store 1: no winner for the revision {revision}: {results:?}")
         };
+        assert_eq!(lost, RACERS - 1, "store 1: the race for the revision {revision}: {results:?}");
         let expected = Pointer { revision: revision + 1, value: value(winner) };
         assert_eq!(stores[0].pointer().await, Ok(Some(expected)), "store 2: the winner's value");
     }

@@ -62,7 +62,8 @@ pub(super) async fn tape_2_one_of_racing_writers_gets_a_place(subject: &Subject)
         let writes = writers.map(|(writer, tape)| tape.write(place, vec![bytes(writer, place)]));
         let results = join_all(writes).await;
         let taken = results.iter().filter(|result| **result == TAKEN).count();
-        let winner = results.iter().position(Result::is_ok).filter(|_| taken == tapes.len() - 1);
+        assert_eq!(taken, tapes.len() - 1, "tape 2: the race for {place}: {results:?}");
+        let winner = results.iter().position(Result::is_ok);
         winners.push(winner.unwrap_or_else(|| panic!("tape 2: the race for {place}: {results:?}")));
     }
     let mut records = tapes[0].read(0);

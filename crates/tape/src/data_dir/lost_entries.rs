@@ -95,7 +95,7 @@ fn read(files: &dyn Files, dir: &Path) -> Result<Loss, Fault> {
     let path = dir.join(LOST_ENTRIES);
     let found = read_whole(files, &path, FileKind::LostEntries).map_err(file_fault)?;
     let Some((layout, payload)) = found else { return Ok(Loss::default()) };
-    let lost = LostEntries::decode(payload).ok().filter(|_| layout == LAYOUT);
+    let lost = if layout == LAYOUT { LostEntries::decode(payload).ok() } else { None };
     let unknown = || faults::unreadable(format!("{} has an unknown format", path.display()));
     let LostEntries { entries, unlisted_from } = lost.ok_or_else(unknown)?;
     let entries =

@@ -327,9 +327,10 @@ impl Driver {
         self.hold = None;
         self.flush();
         let shared = &self.shared;
-        election::leader_changed(shared, reason.filter(|_| self.is_ready));
+        let reason = if self.is_ready { reason } else { None };
+        election::leader_changed(shared, reason);
         let leadership = shared.leadership_at(self.chain.cursor());
-        if let Some(reason) = reason.filter(|_| self.is_ready) {
+        if let Some(reason) = reason {
             let leader = leadership.leader.as_ref().map(catga_vocabulary::NodeName::as_str);
             let node = shared.name();
             let term = leadership.term;

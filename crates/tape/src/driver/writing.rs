@@ -89,9 +89,10 @@ impl Driver {
     /// Builds the claim record once the node has read far enough. Drops a claim that has counted, failed or become
     /// obsolete.
     fn start_claim(&mut self) {
-        let Some(claim) = self.claim.as_mut().filter(|_| !self.pipeline.has_slots()) else {
+        let Some(claim) = &mut self.claim else { return };
+        if self.pipeline.has_slots() {
             return;
-        };
+        }
         let cursor = self.chain.cursor();
         let is_alive = claim.last_counted.is_some_and(|last| last != cursor.last_counted);
         if claim.term != cursor.term || is_alive || self.stop_at.is_some() {

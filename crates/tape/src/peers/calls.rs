@@ -118,7 +118,7 @@ impl Exchange<'_> {
 /// Tells the tape that a peer has read `place`, if this node has not.
 pub(crate) fn announce(shared: &TapeShared, place: u64) {
     let is_ahead = place > shared.view().cursor.at.place;
-    if let Some((_, tape)) = shared.journal.get().filter(|_| is_ahead) {
+    if is_ahead && let Some((_, tape)) = shared.journal.get() {
         tape.announce(place);
     }
 }

@@ -83,7 +83,7 @@ impl TlsKeys {
             }
             (named, checked, valid, key) => {
                 // The validity of a rejected certificate is not relevant.
-                let valid = valid.err().filter(|_| checked.is_ok());
+                let valid = if checked.is_ok() { valid.err() } else { None };
                 let faults = [named.err(), checked.err(), valid, key.err()];
                 Err(TlsError { faults: faults.into_iter().flatten().collect() })
             }

@@ -31,9 +31,11 @@ impl NetworkState {
             }
             let segment = pipe.segments.pop_front().map(|first| first.what);
             let later = segment.and_then(|what| self.arrive(connection, side, what));
-            if let (Some(what), Some(it)) = (later, self.connections.get_mut(&connection)) {
+            if let Some(what) = later
+                && let Some(open) = self.connections.get_mut(&connection)
+            {
                 let due = now + NO_ROOM_WAIT;
-                it.pipe(side).segments.push_front(Segment { sent: now, due, what });
+                open.pipe(side).segments.push_front(Segment { sent: now, due, what });
             }
         }
     }

@@ -90,7 +90,10 @@ impl<'a> BackwardReader<'a> {
 
     fn in_block(&self, offset: u64) -> Option<Bytes> {
         // The archive may end within the block.
-        self.block.as_ref().filter(|_| offset <= self.archive.tail.last())?.copy(offset)
+        if offset > self.archive.tail.last() {
+            return None;
+        }
+        self.block.as_ref()?.copy(offset)
     }
 }
 

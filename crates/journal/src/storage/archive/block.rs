@@ -47,7 +47,10 @@ pub(super) struct BlockHead {
 impl BlockHead {
     /// None if `frame` is no block, or states impossible numbers.
     pub(super) fn of(frame: &Frame) -> Option<Self> {
-        let mut head = frame.payload.get(..HEAD_BYTES).filter(|_| frame.kind == BLOCK)?;
+        if frame.kind != BLOCK {
+            return None;
+        }
+        let mut head = frame.payload.get(..HEAD_BYTES)?;
         let count = u64::from(head.get_u32_le());
         let record_bytes = u64::from(head.get_u32_le());
         let is_possible = record_bytes <= BLOCK_BYTES_MAX

@@ -82,10 +82,12 @@ impl SegmentCheck {
             return Err(scan.missing());
         }
         self.verifier.check_hash(reader, hash)?;
-        match is_sealed {
-            true => self.verifier.check_end(reader, reader.scan_from(self.verified), length),
-            false if self.verifier.read.end == length => Ok(()),
-            false => Err(reader.corrupt(length, "its last record does not end at the file's end")),
+        if is_sealed {
+            self.verifier.check_end(reader, reader.scan_from(self.verified), length)
+        } else if self.verifier.read.end == length {
+            Ok(())
+        } else {
+            Err(reader.corrupt(length, "its last record does not end at the file's end"))
         }
     }
 }

@@ -233,7 +233,8 @@ impl Backups {
     #[doc(hidden)]
     #[must_use]
     pub fn with_dir(self, dir: PathBuf) -> Self {
-        Self { objects: self.objects.filter(|_| dir == self.dir), dir, ..self }
+        let objects = if dir == self.dir { self.objects } else { None };
+        Self { objects, dir, ..self }
     }
 
     /// Adds `erased` to the list beside the backups, before the next backup is complete.

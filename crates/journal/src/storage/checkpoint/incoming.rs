@@ -118,7 +118,10 @@ impl IncomingPieces {
 
 impl Incoming for IncomingPieces {
     fn wanted(&self) -> Option<PieceOffset> {
-        let piece = u32::try_from(self.next).ok().filter(|_| self.next < self.pieces.len())?;
+        if self.next >= self.pieces.len() {
+            return None;
+        }
+        let piece = u32::try_from(self.next).ok()?;
         Some(PieceOffset { piece, offset: self.part.as_ref().map_or(0, PartialPiece::has) })
     }
 

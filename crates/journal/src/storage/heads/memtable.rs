@@ -84,7 +84,7 @@ impl Memtable {
         for name in &self.record_keys {
             let is_lost =
                 Failpoint::AgendaNotInSnapshot.is_active() && name.category() == "catga.agenda";
-            let head = self.state.get_record(name).filter(|_| !is_lost);
+            let head = if is_lost { None } else { self.state.get_record(name) };
             changes.push(&key(RECORD, name.as_str()), head.as_ref().map(encode_record).as_deref());
         }
         for (tag, last) in self.state.tags() {

@@ -88,7 +88,7 @@ impl History {
             if walk.passed >= turn_end {
                 return WalkEnd::Paused(offset);
             }
-            let stored = self.effects.get(effect).filter(|_| walk.wants(offset));
+            let stored = if walk.wants(offset) { self.effects.get(effect) } else { None };
             let recorded = |event: &StoredEvent| {
                 stored.map(|effect| self.recorded_in(stream.clone(), event, effect))
             };

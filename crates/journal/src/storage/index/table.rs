@@ -145,7 +145,7 @@ fn filter(
         bytes.extend_from_slice(&frame.payload);
     }
     let is_whole = bytes.len() as u64 == footer.filter_bytes;
-    let filter = TableFilter::from_bytes(kind, bytes).filter(|_| is_whole);
+    let filter = if is_whole { TableFilter::from_bytes(kind, bytes) } else { None };
     filter.ok_or_else(|| reader.corrupt(footer.blocks_end, "the filter has a wrong size"))
 }
 

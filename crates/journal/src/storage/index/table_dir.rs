@@ -108,7 +108,10 @@ impl TableDir {
     pub(super) fn report(&self, tables: &[Arc<Table>], error: &SegmentError) -> bool {
         let path = error.path();
         let table = tables.iter().find(|table| self.path(table.name) == path);
-        let Some(table) = table.filter(|_| error.is_loss()) else { return false };
+        let Some(table) = table else { return false };
+        if !error.is_loss() {
+            return false;
+        }
         // Relaxed: the notification orders it for the task that rebuilds the index.
         if !table.is_corrupt.swap(true, Ordering::Relaxed) {
             let mut aside = path.to_owned().into_os_string();

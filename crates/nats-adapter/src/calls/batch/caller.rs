@@ -111,8 +111,10 @@ impl Batcher {
         max_payload: usize,
     ) -> Batched {
         let bytes_max = format::shared_bytes(max_payload) / SHARERS_MIN;
-        let route = self.calls.lock().routes.get(subject).cloned();
-        let Some(route) = route.filter(|_| request.body.len() <= bytes_max) else {
+        if request.body.len() > bytes_max {
+            return Batched::Declined;
+        }
+        let Some(route) = self.calls.lock().routes.get(subject).cloned() else {
             return Batched::Declined;
         };
         let number = self.last_number.fetch_add(1, Ordering::Relaxed) + 1;

@@ -134,7 +134,9 @@ impl Permits {
         if self.0.len() >= self.0.capacity().min(PERMITS_MAX) {
             self.0.retain(|_, until| *until > now);
         }
-        if let Some(time) = time.filter(|_| self.0.len() < PERMITS_MAX) {
+        if let Some(time) = time
+            && self.0.len() < PERMITS_MAX
+        {
             self.0.insert(Bytes::copy_from_slice(subject), now + time);
         }
     }

@@ -40,7 +40,9 @@ impl CurrentSchema {
             Err(error) => Some(session.reason(&error)),
         };
         let mut warned = self.warned.lock();
-        if let Some(reason) = reason.as_ref().filter(|_| *warned != reason) {
+        if let Some(reason) = &reason
+            && warned.as_ref() != Some(reason)
+        {
             tracing::warn!(
                 schema = self.name,
                 reason,

@@ -53,7 +53,8 @@ impl MembershipChanger {
         if members.get_joint_config().len() > 1 {
             return again("another change is in progress");
         }
-        let (id, votes) = (*id, members.voter_ids().any(|voter| voter == *id));
+        let id = *id;
+        let votes = members.voter_ids().any(|voter| voter == id);
         let (change, retain) = match change {
             MembershipChange::Promote(_) if votes => return StepOutcome::Done(()),
             MembershipChange::Lead(_) if id == metrics.id => return StepOutcome::Done(()),

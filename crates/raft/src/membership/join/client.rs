@@ -69,7 +69,7 @@ impl JoinClient {
         initial_member: bool,
     ) -> Self {
         let now = host.now();
-        let member_since = handler.membership_log_id().filter(|_| !initial_member);
+        let member_since = if initial_member { None } else { handler.membership_log_id() };
         let was_member = initial_member || member_since.is_some();
         let requests = 0;
         let leader = None;
@@ -245,7 +245,8 @@ impl JoinClient {
         }
         let named = self.leader.take();
         self.requests += 1;
-        let known = remote_leader(&self.handler.raft).filter(|_| !self.requests.is_multiple_of(2));
+        let known =
+            if self.requests.is_multiple_of(2) { None } else { remote_leader(&self.handler.raft) };
         if named.is_none() && known.is_some() {
             return known;
         }

@@ -58,7 +58,10 @@ impl Bulk {
 
     /// The time until which a deferred follower gets nothing. None if requests are due.
     pub(super) fn pause(&mut self, is_on: bool, log: &OwnLog, now: Now) -> Option<Now> {
-        let mut deferral = self.deferral.take().filter(|_| is_on)?;
+        let mut deferral = self.deferral.take()?;
+        if !is_on {
+            return None;
+        }
         if now >= deferral.next_check {
             if log.local_committed() < deferral.checked {
                 return None;

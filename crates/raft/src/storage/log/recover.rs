@@ -35,7 +35,10 @@ pub(super) async fn recover(
 ) -> Result<RecoveredLog, StorageError> {
     let mut replay = Replay::new(options.cached_bytes.min(RECOVERED_CACHE_BYTES));
     let SegmentSurvey { purged, mut used, spare } = survey(&*files, dir, &mut replay)?;
-    if let Some(number) = spare.filter(|_| existed && used.is_empty()) {
+    if let Some(number) = spare
+        && existed
+        && used.is_empty()
+    {
         let path = segments::segment_path(dir, number);
         return Err(StorageError::Corrupt { path, at: 0, what: CUT_SHORT.to_owned() });
     }

@@ -123,7 +123,7 @@ impl Replay {
             // The stored state lacks the oldest segment, so it is inferred from missing entries.
             _ => self.lost_entries().is_some(),
         };
-        first.checked_sub(1).filter(|_| is_needed)
+        if is_needed { first.checked_sub(1) } else { None }
     }
 
     pub(super) fn segment(

@@ -32,11 +32,10 @@ struct UnusedMessage {
 
 /// True if a backup at `now` sweeps. A sweep reads all manifests, so frequent backups share one.
 pub(super) fn is_due(store: &BackupStore, before: &Catalog, now: Timestamp) -> bool {
-    let period_ms = match store.is_directory() {
-        true if before.has_few() || !store.options.is_thinned => return true,
-        true => DAY_MS / 24,
-        false => DAY_MS / 2,
-    };
+    if store.is_directory() && (before.has_few() || !store.options.is_thinned) {
+        return true;
+    }
+    let period_ms = if store.is_directory() { DAY_MS / 24 } else { DAY_MS / 2 };
     let last = before.newest_first().next();
     last.is_none_or(|last| last.at_ms / period_ms != now.as_millis() / period_ms)
 }
