@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
 import { moduleOf } from './module';
 import { drawing, expectSample, sample, type Sketch } from './samples';
@@ -10,5 +11,13 @@ test('each committed drawing gives its committed Rust', () => {
   for (const [name, parts] of drawings) {
     const module = moduleOf(drawing(name, parts));
     expectSample(`drawn/${module.name}.rs`, module.text);
+  }
+});
+
+test('no saga gets the name of a file that `catga new` writes', () => {
+  const files = readdirSync(new URL('../../../../crates/cli/template/src', import.meta.url));
+  for (const file of files) {
+    const module = moduleOf(drawing(file.replace('.rs', '.restock'), []));
+    assert.ok(!files.includes(`${module.name}.rs`), file);
   }
 });

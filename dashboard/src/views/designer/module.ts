@@ -29,7 +29,8 @@ const VARIABLES = `cmd saga drop select item item2 item3 item4 try_join try_join
   try_join5`.split(/\s+/);
 const METHODS = ['clone', 'default', 'drop', 'handle', 'messages', 'new', 'register'];
 /** Crates, and the modules that a program of `catga new` has. */
-const MODULES = 'catga core lib main order sales serde shop std tests thiserror tokio'.split(' ');
+const MODULES = `catga core lib mail main order queries sales serde shop std tests thiserror tokio
+  warehouse`.split(/\s+/);
 
 /** Half of the steps that a run may have, which leaves room for their bytes and for later changes. */
 const STEPS_MAX = 5000;
