@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Schemas } from '../src/lib/view';
 import { flow, until } from './harness';
 
 flow(
@@ -53,4 +54,37 @@ flow('the tree of a refunded order names the step that failed', async ({ open, c
   const at = `--at=${cluster.nodes.join(',')}`;
   const listed = await cluster.shop(['history', 'show', at, decodeURIComponent(stream)]);
   assert.match(listed, /step \(order\.place\) on behalf of emeka@example\.com/);
+});
+
+flow('a field leads to a version of a stream', async ({ open }) => {
+  const page = await open('#/history?stream=order%2F1006');
+  const field = page.getByLabel('Go to version');
+  await field.fill('1');
+  await field.press('Enter');
+  const details = page.getByRole('region', { name: 'Details' });
+  await details.getByRole('heading', { name: 'order.created' }).waitFor();
+  await field.fill('5000');
+  await field.press('Enter');
+  await page.getByText('The stream has no such version').waitFor();
+});
+
+flow('a command without a key is named by its link, or by its event', async ({ open, cluster }) => {
+  const { events } = await cluster.ask<Schemas['HistoryPage']>(
+    'GET',
+    '/cluster/history/events?stream=order%2F1006&version=2',
+  );
+  const tree = `#/debugger?position=${events[0]?.position ?? ''}&cause=0`;
+  for (const [link, heading] of [
+    [tree, 'What led to the command that recorded order.cancelled'],
+    [`${tree}&command=order.cancel`, 'What led to order.cancel'],
+  ] as const) {
+    const page = await open('#/history');
+    await page.route('**/cluster/history/causes/*', async (route) => {
+      const json = (await (await route.fetch()).json()) as Schemas['CatgaCauseTree'];
+      delete json.causes[0]?.name;
+      await route.fulfill({ json });
+    });
+    await page.evaluate(`location.hash = ${JSON.stringify(link)}`);
+    await page.getByRole('heading', { name: heading, exact: true }).waitFor();
+  }
 });

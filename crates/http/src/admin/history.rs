@@ -89,6 +89,7 @@ const EVENTS: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     query: &[
         QueryParam::text("stream", "Events of this stream, such as `order/17`"),
+        QueryParam::text("version", "Events of that stream from this version on"),
         NAME,
         TAG,
         CORRELATION,
@@ -142,8 +143,26 @@ async fn events(request: &mut AdminRequest) -> Answer {
     let mut events = request.node.events().all_tenants();
     if let Some(stream) = stream_in(&request.node, &mut parameters, &request.head).await? {
         events = events.stream_named(stream);
+        if let Some(version) = parameters.one("version", parameters::version) {
+            events = from_version(events, version).await?;
+        }
     }
     read(events, parameters, request).await
+}
+
+/// Skips the `events` of a stream that are before `version`.
+async fn from_version(mut events: Events, version: u64) -> Result<Events, Fault> {
+    loop {
+        let page = events.page(1000).await?;
+        let earlier = page.events.partition_point(|event| event.meta.version < version);
+        if let Some(last) = page.events[..earlier].last() {
+            events = events.after(last);
+        }
+        if earlier < page.events.len() || !page.has_more {
+            return Ok(events);
+        }
+        events = events.resume(page.next);
+    }
 }
 
 /// The parameter `stream`. Blanks around it count only if a stream has them.

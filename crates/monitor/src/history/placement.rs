@@ -10,14 +10,16 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use catga_operator_api::history::{
     Cause, CauseEffect, CauseEvent, CauseKind, CauseState, CauseTree, Gap, Remote,
 };
-use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
+use catga_runtime::{
+    Actor, Delivered, EventReader, HistoryCursor, Node, PlannedStep, SagaState, Trail, Trails,
+};
 use catga_vocabulary::{
     Fault, MessageId, Offset, Position, RecordedEvent, StreamName, TraceContext,
 };
 
 use super::job::job_of;
 
-/// The most events of one effect that become causes.
+/// The most events of one effect that become causes, beside the event that was asked for.
 const EVENTS_MAX: usize = 100;
 
 /// The most characters of an error.
@@ -31,6 +33,8 @@ pub(super) struct Placement<'n> {
     readers: Vec<EventReader>,
     /// Effects up to this offset were on earlier pages.
     after: Offset,
+    /// The event or the effect whose tree was asked for.
+    asked: HistoryCursor,
     /// The offset of the effect that is being placed.
     offset: Offset,
     causes: Vec<Cause>,
@@ -57,11 +61,16 @@ struct Run {
 }
 
 impl<'n> Placement<'n> {
-    pub(super) async fn new(node: &'n Node, after: Offset) -> Result<Self, Fault> {
+    pub(super) async fn new(
+        node: &'n Node,
+        asked: HistoryCursor,
+        after: Offset,
+    ) -> Result<Self, Fault> {
         Ok(Self {
             node,
             readers: Trails(node).readers().await?,
             after,
+            asked,
             offset: Offset::ZERO,
             causes: Vec::new(),
             changed: Vec::new(),
@@ -123,11 +132,7 @@ impl<'n> Placement<'n> {
             self.push(parent, Cause { kind, state, ..Cause::default() })
         });
         self.name_command(owner, &trail.actor);
-        if events.len() > EVENTS_MAX {
-            self.gap(Gap::MoreEvents);
-        }
-        let events: Vec<_> =
-            events.iter().take(EVENTS_MAX).map(|event| self.event(owner, event)).collect();
+        let events = self.add_events(owner, &events);
         for (name, command) in &trail.sends {
             let send = self.push(Some(owner), named(CauseKind::Send, command, CauseState::Open));
             self.causes[send].detail = Some(name.clone());
@@ -215,6 +220,23 @@ impl<'n> Placement<'n> {
                 cause.kind = CauseKind::Call;
             }
         }
+    }
+
+    /// Places the first events of an effect, and returns them. The event that was asked for is placed even if it is a
+    /// later one. It is not returned then, since deliveries are matched with these events by their order.
+    fn add_events(&mut self, owner: Index, events: &[&RecordedEvent]) -> Vec<Index> {
+        let (first, later) = events.split_at(events.len().min(EVENTS_MAX));
+        let placed = first.iter().map(|event| self.event(owner, event)).collect();
+        if !later.is_empty() {
+            self.gap(Gap::MoreEvents);
+        }
+        if self.offset == self.asked.position().offset
+            && let Some(asked) =
+                later.iter().find(|event| Some(event.meta.index) == self.asked.index())
+        {
+            self.event(owner, asked);
+        }
+        placed
     }
 
     fn event(&mut self, owner: Index, event: &RecordedEvent) -> Index {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use catga_host::BoxFuture;
 use catga_journal::EffectSearch;
 use catga_operator_api::history::{CauseTree, Gap};
-use catga_runtime::{Node, Trail, Trails, saga_of_stream};
+use catga_runtime::{HistoryCursor, Node, Trail, Trails, saga_of_stream};
 use catga_vocabulary::{Fault, Offset, Position, StreamName};
 use parking_lot::Mutex;
 
@@ -56,19 +56,20 @@ struct Searched {
 }
 
 impl CauseTrees {
-    /// Reads the tree of the effect at `position`, from the effect after the offset `after` on.
+    /// Reads the tree of the effect or the event `asked`, from the effect after the offset `after` on.
     ///
     /// # Errors
     /// When the journal cannot be read.
     pub fn read<'a>(
         &'a self,
         node: &'a Node,
-        position: Position,
+        asked: HistoryCursor,
         after: Offset,
         budget: &'a ScanBudget,
     ) -> BoxFuture<'a, Result<Result<CauseTree, WrongPosition>, Fault>> {
         Box::pin(async move {
             let trails = Trails(node);
+            let position = asked.position();
             let applied = node.position();
             if let Some(wrong) = check(position, applied, &trails.restores().await?) {
                 return Ok(Err(wrong));
@@ -78,7 +79,7 @@ impl CauseTrees {
                 return Ok(Err(WrongPosition::Forgotten));
             }
             let (root, gap) = root_of(trails, chosen, budget).await?;
-            let mut tree = Placement::new(node, after).await?;
+            let mut tree = Placement::new(node, asked, after).await?;
             if let Some(gap) = gap {
                 tree.gap(gap);
             }

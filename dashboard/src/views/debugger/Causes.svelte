@@ -19,13 +19,15 @@
   import CausePanel from './CausePanel.svelte';
   import Rows from './Rows.svelte';
   import { Tree, type Filter } from './tree';
-  import { linkAt, nameOf, reasonOf } from './wording';
+  import { headingOf, linkAt, reasonOf } from './wording';
 
   /** The parent makes a new component when it changes. */
   let { position }: { position: string } = $props();
   const FILTERS: Filter[] = ['whole', 'path', 'failures'];
   /** A tree has at most so many full pages. */
   const PAGES = 20;
+  /** The list of slow commands knows the name, and passes it in its link. */
+  const { command } = route.query;
   let former: Tree | undefined;
 
   /** Reads the next page, and further ones until the effect that was asked for is there. */
@@ -37,6 +39,7 @@
         await get<Schemas['CatgaCauseTree']>(path`/cluster/history/causes/${position}`, { after }),
         tree,
       );
+      tree.nameAsked(command);
       if (!tree.page.next || tree.asked() || pages === PAGES) return (former = tree);
     }
   }
@@ -85,7 +88,7 @@
         {#snippet head()}
           <div>
             <h1>
-              {chosen ? t('debugger.ledTo', { name: nameOf(chosen) }) : t('debugger.heading')}
+              {chosen ? headingOf(chosen, tree) : t('debugger.heading')}
             </h1>
             {#if chosen}<p class="dim">{reasonOf(chosen, tree).join(' ')}</p>{/if}
           </div>

@@ -36,6 +36,12 @@ export class Tree {
     ]);
   }
 
+  /** Names the command that was asked for. The journal lacks its name unless it had an idempotency key. */
+  nameAsked(name: string | undefined) {
+    const cause = this.causes.get(this.effects.get(this.page.position)?.cause ?? '');
+    if (name && cause?.kind === 'command') cause.name ??= name;
+  }
+
   /** The event with this index in the effect that was asked for; else its first event, or what has recorded it. */
   asked(index?: number): Cause | undefined {
     const { position } = this.page;

@@ -41,6 +41,14 @@ export function nameOf({ kind, name, detail }: Cause): string {
   return name ?? (kind === 'send' ? detail : undefined) ?? t(`debugger.kind.${kind}`);
 }
 
+/** The heading of a tree. A command without a name is described by the first thing that it has recorded. */
+export function headingOf(cause: Cause, tree: Tree): string {
+  const first = [...tree.causes.values()].find((other) => other.parent === cause.id);
+  if (cause.kind === 'command' && !cause.name && first)
+    return t('debugger.ledToCommandOf', { name: nameOf(first) });
+  return t('debugger.ledTo', { name: nameOf(cause) });
+}
+
 /** The words after its name. */
 export function aboutOf(cause: Cause, tree: Tree): string {
   const { kind, detail, event, saga, remote, began } = cause;

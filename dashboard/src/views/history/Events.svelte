@@ -17,6 +17,7 @@
   import ExportDialog from '../incident/ExportDialog.svelte';
   import EventPanel from './EventPanel.svelte';
   import { callerOf, cursor, treeLink, type Recorded } from './events';
+  import GoToVersion from './GoToVersion.svelte';
   import Split from './Split.svelte';
 
   /** The parent makes a new component when these change. */
@@ -117,6 +118,7 @@
           </label>
         {/if}
       </div>
+      {#if stream}<GoToVersion {stream} />{/if}
     {/snippet}
     <Loaded of={feed}>
       {#snippet children({ events, before })}

@@ -119,7 +119,10 @@
                     <Button
                       quiet
                       icon="tree"
-                      href={href(['debugger'], { position: command.position })}
+                      href={href(['debugger'], {
+                        position: command.position,
+                        command: command.message,
+                      })}
                     >
                       {t('performance.causes')}
                     </Button>

@@ -521,3 +521,31 @@ fn scans_take_turns_and_the_ninth_that_waits_is_rejected() {
         assert!(scan().await.is_ok());
     });
 }
+
+#[test]
+fn late_event_of_a_large_transaction_is_found_by_its_version_and_is_in_its_tree() {
+    run(1, async |host| {
+        let site = site(&host, post()).await;
+        for _ in 0..2 {
+            let places = vec!["van".to_owned(); 1000];
+            site.nodes[0].send(Move("p-1".into(), places)).await.expect("it moves");
+        }
+        let from = async |version: u64| {
+            let path =
+                format!("/cluster/history/events?stream=parcel/p-1&limit=1&version={version}");
+            site[0].json(&path).await["events"][0].clone()
+        };
+        for version in [1, 17, 1000, 1001, 2000] {
+            assert_eq!(from(version).await["version"], version);
+        }
+        assert_eq!(from(2001).await, Value::Null);
+
+        let event = from(970).await;
+        let place = format!("{}.{}", event["position"].as_str().expect("set"), event["index"]);
+        let tree = site[0].json(&format!("/cluster/history/causes/{place}")).await;
+        let causes = tree["causes"].as_array().expect("causes");
+        assert_eq!(causes.len(), 102);
+        assert_eq!(causes[101]["event"]["version"], 970);
+        assert_eq!(tree["gaps"], json!(["more-events"]));
+    });
+}

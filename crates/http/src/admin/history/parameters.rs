@@ -157,7 +157,7 @@ impl Point {
     }
 }
 
-fn version(text: &str) -> Result<u64, String> {
+pub(super) fn version(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("expected a version such as `7`, got `{text}`"))
 }
 

@@ -39,7 +39,7 @@ const CAUSES: BuiltIn = BuiltIn {
     path: "/cluster/history/causes/{position}",
     name: "CatgaCauses",
     summary: "Reads the tree of causes to which an effect belongs",
-    params: &[("position", "The position of any effect of the tree")],
+    params: &[("position", "The position of any effect or event of the tree")],
     query: &[QueryParam::text("after", "The `next` of the former page")],
     answer: "Up to 500 effects of the tree",
     reply: Reply::Named(named!(CauseTree, "CatgaCauseTree")),
@@ -84,15 +84,16 @@ async fn causes(request: &mut AdminRequest) -> Answer {
     let after = parameters.one("after", parameters::cursor);
     parameters.finish()?;
     let after = after.map_or(Offset::ZERO, |after| after.position().offset);
-    let position = parameters::cursor(&request.param("position"));
-    let position = position.map_err(|why| Rejection::invalid("position", why))?.position();
+    let asked = parameters::cursor(&request.param("position"));
+    let asked = asked.map_err(|why| Rejection::invalid("position", why))?;
+    let position = asked.position();
     if position.incarnation == node.position().incarnation {
         let applied = Trails(&node).journal().applied();
         // The tree says if the position is still in the future.
         let _ = timeout(&**node.host(), LAG_WAIT, applied.reach(position.offset)).await;
     }
     let trees = request.state.history.trees.clone();
-    let scan = move |budget| async move { trees.read(&node, position, after, &budget).await };
+    let scan = move |budget| async move { trees.read(&node, asked, after, &budget).await };
     match request.state.scans.run(scan).await?? {
         Ok(tree) => found(&tree),
         Err(wrong) => Ok(problem(position, wrong, request.trace).into_response()),
