@@ -29,7 +29,7 @@
   const isSend = $derived(kind === 'send');
 
   const nameOf = ({ id }: Letter) => id?.slice('send:'.length);
-  const positionOf = ({ id }: Letter) => id?.slice(id.lastIndexOf(':') + 1, id.lastIndexOf('.'));
+  const positionOf = ({ id }: Letter) => id?.slice(id.lastIndexOf(':') + 1);
 </script>
 
 <GroupRow
