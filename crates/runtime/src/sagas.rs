@@ -5,7 +5,7 @@
 //! worker. When `Paid` wakes it, a worker **replays** the function: it runs the function from the top, and answers each
 //! recorded step from the journal. If the saga fails or is cancelled, its steps are compensated in reverse order.
 //!
-//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`, which the code calls its `work`. Its events are in a stream. While it
+//! A saga has the name `COMMAND/KEY[/PRINCIPAL]`. Its events are in a stream. While it
 //! is **open**, that is until it has ended, it also has a record with its current state. A **run** is one execution of
 //! the function, and `saga.again` begins the next run. `docs/internals/scheduler.md` describes the records and the
 //! order of their effects.

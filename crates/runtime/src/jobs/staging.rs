@@ -84,7 +84,7 @@ pub(crate) fn stage(
                     continue;
                 }
 
-                let cause = cause_of_send(sender, name.as_deref());
+                let cause = cause_of_job(sender, name.as_deref());
                 let is_due_at_once = *due == Due::NOW;
                 record.series = is_of_series.then(|| Box::new(cause.clone()));
                 // In a series, only a job that is due at once gets a `cause`. Without one, a job begins a new round:
@@ -154,7 +154,7 @@ fn check_room(
 
 /// The [`Cause`] that `sender` passes on to a new job: the event or command that has led to it. If the new job
 /// replaces an earlier job with the same `name`, the result also records the earlier job's cause.
-fn cause_of_send(sender: &JobOrigin<'_>, name: Option<&str>) -> Cause {
+fn cause_of_job(sender: &JobOrigin<'_>, name: Option<&str>) -> Cause {
     let mut cause = sender.cause.cloned().unwrap_or_default();
     if let Some(replaced) = name.and_then(|name| sender.replaced?.causes.get(name)) {
         cause.replaced = Some(replaced.clone());

@@ -9,7 +9,7 @@
 //! | a work item | the node retries the item | the call fails, and the item is postponed |
 //! | a handler with a `Tx` | never makes an attempt | |
 //!
-//! An *item* is a delivery to a subscriber, a sent command or a saga step. A postponed item runs again when a call is
+//! Here a *work item* is a delivery to a subscriber, a job or a saga step. A postponed item runs again when a call is
 //! possible, and its failure does not use up one of its attempts. A job or a step that the breaker or the rate limit
 //! has refused records nothing: it is [parked](crate::scheduler::waiting_room).
 

@@ -12,7 +12,7 @@ use crate::scheduler::time::Time;
 
 /// The jobs and schedules of a node, as its sagas see them.
 pub(crate) trait JobPort: Send + Sync {
-    /// Adds a new job of `command` to `writes`, which repeats a compensation of the work item `saga`. The name of the
+    /// Adds a new job of `command` to `writes`, which repeats a compensation of `saga`. The name of the
     /// job is derived from `origin`, which identifies the step that makes the job.
     fn send(
         &self,

@@ -36,8 +36,8 @@
 //! | abandoned | the function of a new release asks for the step again | open | `Planned` |
 //! | any of these | the outcome requires the step's compensation, and it succeeds | compensated | `Compensated` |
 //!
-//! The function *holds* a step as long as it keeps the step's future, and *awaits* the step while it also polls that
-//! future. For example, it holds the pinned loser of a `select` without awaiting it. Only an awaited step makes
+//! The function *retains* a step as long as it keeps the step's future, and *awaits* the step while it also polls that
+//! future. For example, it retains the pinned loser of a `select` without awaiting it. Only an awaited step makes
 //! progress.
 //!
 //! # Where failures are retried
@@ -128,7 +128,7 @@ use self::signals::Signals;
 use super::records::instance::Instance;
 use super::records::record::Blocker;
 use super::replay::function::Function;
-use super::waits::dropped_children::answer_holds_event;
+use super::waits::dropped_children::answer_has_event;
 use super::waits::paused_children::find_paused;
 use super::{EventWaits, SagaRuntime, step_slots};
 use crate::base::error_texts::ErrorWatch;
@@ -372,9 +372,9 @@ impl Machine {
         for step in std::mem::take(&mut self.run.signals.doubted_children) {
             let history = &self.run.saga.history;
             let child = &history.step(step).plan.target;
-            let holds_event = answer_holds_event(&self.run.scheduler, child).await?;
+            let has_event = answer_has_event(&self.run.scheduler, child).await?;
             if let Some(function) = &mut self.function
-                && let Err(blocker) = function.check_dropped_child(step, holds_event, history)
+                && let Err(blocker) = function.check_dropped_child(step, has_event, history)
             {
                 self.block(blocker);
             }

@@ -1,6 +1,6 @@
 //! Makes sagas a kind of [`ScheduledWork`] for the scheduler.
 //!
-//! When a saga is due, the scheduler calls [`Job::run`], which starts a [`worker`]. This file also lists the background
+//! When a saga is due, the scheduler calls [`ScheduledWork::run`], which starts a [`worker`]. This file also lists the background
 //! tasks that wake sagas, and counts the open sagas for metrics and health findings.
 
 use std::collections::BTreeMap;

@@ -22,7 +22,7 @@ tokio::task_local! {
     static OF_SAGA: RefCell<SagaSlots>;
 }
 
-/// The slots of all sagas. As with work items, each command has a reserve.
+/// The slots of all sagas. As with jobs, each command has a reserve.
 pub(super) struct StepSlots {
     limit: usize,
     shared: Arc<Semaphore>,

@@ -178,7 +178,7 @@ pub(super) async fn run(
         if !machine.run.saga.has_ended()
             && scheduler.holds(machine.run.saga.record.incarnation).await?
         {
-            // Empty the mailbox, and then check again. If the work items were resumed in between, the pointers must be
+            // Empty the mailbox, and then check again. If the hold has ended in between, the pointers must be
             // put back, or the saga would not run.
             let pointers = mailbox.take();
             if matches!(scheduler.holds(machine.run.saga.record.incarnation).await, Ok(true)) {
@@ -623,7 +623,7 @@ impl<'a> Worker<'a> {
 }
 
 impl Recovery {
-    /// Prepares to load the saga again at once. Returns a fault if the scheduler must retry the work item instead.
+    /// Prepares to load the saga again at once. Returns a fault if the scheduler must retry the worker instead.
     fn prepare_reload(&mut self, reason: StopReason, id: &SagaId) -> Result<(), Fault> {
         match reason {
             StopReason::RanAhead => self.may_run_ahead = false,

@@ -81,7 +81,7 @@ pub(crate) fn note(gate: &Arc<Gate>, wait: Duration) {
 ///
 /// An attempt is postponed by the longest wait that was asked for. So that time identifies the refusal, even among
 /// those of the parallel steps of a saga.
-pub(crate) fn cause_of(error: &AttemptFailure) -> Option<Callee> {
+pub(crate) fn guard_of(error: &AttemptFailure) -> Option<Callee> {
     let FailureKind::Postponed(wait) = error.kind else { return None };
     if error.hints().wait() > wait {
         return None;

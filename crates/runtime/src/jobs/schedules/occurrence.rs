@@ -1,7 +1,7 @@
 //! Finds the schedule that has made a job or a saga. A schedule makes one job for each *occurrence*: each time of its
 //! cron expression.
 //!
-//! This serves two purposes. A pause of a schedule also holds back the job of its last occurrence. And an occurrence
+//! This serves two purposes. A pause of a schedule also pauses the job of its last occurrence. And an occurrence
 //! whose saga does not succeed raises a finding about its schedule, since no caller gets its answer.
 
 use catga_vocabulary::Fault;
@@ -71,8 +71,8 @@ impl<'a> Occurrence<'a> {
         &self.schedule.name
     }
 
-    /// Records whether the occurrence's saga has succeeded. A failure raises the finding `schedule-rejected`, and a success
-    /// clears it.
+    /// Records whether the occurrence's saga has succeeded. A failure raises the finding `schedule-rejected`, and a
+    /// success clears it.
     ///
     /// The finding does not quote the error, which may have personal data.
     pub(crate) async fn answered(self, is_success: bool) {

@@ -54,7 +54,7 @@ impl DueJob<'_> {
         if let Next::Postponed(wait) = next {
             report.postponed(&self.job.record.failures, wait);
             // A changed schedule has a new pointer, which is due and cannot be parked. So it records its wait.
-            if let Some(callee) = refusals::cause_of(error)
+            if let Some(callee) = refusals::guard_of(error)
                 && self.job.offset == attempted_at
             {
                 refusals::set_awaited(callee);

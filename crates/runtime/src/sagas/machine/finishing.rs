@@ -4,12 +4,12 @@
 //! | the end is | and the function | then |
 //! |---|---|---|
 //! | a result | awaits the step | [`Machine::record_result`] completes the step |
-//! | a result | only holds the step | [`Machine::defer`] withholds the result |
-//! | a refusal by a breaker or a rate limit | awaits or holds the step | [`Machine::wait_for_turn`] records nothing |
-//! | another error | awaits or holds the step | [`Machine::schedule_retry`] records the failed attempt |
+//! | a result | only retains the step | [`Machine::defer`] withholds the result |
+//! | a refusal by a breaker or a rate limit | awaits or retains the step | [`Machine::wait_for_turn`] records nothing |
+//! | another error | awaits or retains the step | [`Machine::schedule_retry`] records the failed attempt |
 //! | either | has dropped the step | nothing is recorded |
 //!
-//! The function *only holds* a step if it keeps the step's future without polling it, as with the pinned loser of a
+//! The function *only retains* a step if it keeps the step's future without polling it, as with the pinned loser of a
 //! `select`. A result is a reply, a rejection, an event, or a fault that ends the step. A compensation runs without the
 //! function, and counts as awaited.
 //!
@@ -109,8 +109,8 @@ impl Machine {
     /// Records `result` for `step` or its compensation, and queues it for the function. Blocks the saga if the result
     /// cannot be recorded, or if a compensation has not succeeded.
     ///
-    /// This does not check that the function still holds the step. The effect of a command with a `Tx` applies even if
-    /// the function has dropped the step meanwhile, for example by panicking.
+    /// This does not check that the function still retains the step. The effect of a command with a `Tx` applies even
+    /// if the function has dropped the step meanwhile, for example by panicking.
     pub(crate) fn record_result(&mut self, step: u32, result: StepResult) {
         streaks::note_result(&self.run, step, &result);
         match self.run.change_for(step, result) {
@@ -124,7 +124,7 @@ impl Machine {
         }
     }
 
-    /// Withholds the result of a step that the function holds but does not await.
+    /// Withholds the result of a step that the function retains but does not await.
     ///
     /// The step must not count as completed, since the function may never see the result. If it never does, a
     /// successful step must be compensated, and an event must stay available for a later wait.
@@ -149,7 +149,7 @@ impl Machine {
     #[cold]
     fn wait_for_turn(&mut self, step: u32, error: &AttemptFailure) -> bool {
         let run = &self.run;
-        let Some(callee) = refusals::cause_of(error) else { return false };
+        let Some(callee) = refusals::guard_of(error) else { return false };
         let retry = retry_policy::policy_of(run, self.function.as_deref(), step);
         let policy = Policy::new(WorkClass::Job, retry, &run.scheduler.node.limits);
         if policy.counts_postponed(error.hints()) {
@@ -354,7 +354,8 @@ impl Machine {
     }
 }
 
-/// The blocker for a work item that is too old to be sent again, since the callee may have forgotten its key.
+/// The blocker for a remote step or compensation that is too old to be sent again, since the callee may have forgotten
+/// its key.
 fn expiry_blocker(step: u32, purpose: Purpose, work: &RemoteWork) -> Blocker {
     let reason = format!(
         "`{}` of step {step} has had no answer from `{}` for a week; check there whether it has run, and \

@@ -154,8 +154,8 @@ impl RemoteCalls {
         self.running.retain(|step, call| Purpose::of(run, *step) == Some(call.purpose));
     }
 
-    /// Starts the attempts that are due, as far as [`PARALLEL_MAX`] allows. Returns true if the saga's function may have
-    /// been polled for that.
+    /// Starts the attempts that are due, as far as [`PARALLEL_MAX`] allows. Returns true if the saga's function may
+    /// have been polled for that.
     pub(super) fn start(
         &mut self,
         run: &mut Run,
@@ -277,7 +277,7 @@ pub(super) fn time_left(run: &Run, step: u32) -> Option<Duration> {
     Some(Duration::from_millis(due_ms.saturating_sub(run.now.wall.as_millis())))
 }
 
-/// Creates the future of one attempt at `step`. `None` if the step has no work item or no command for `purpose`.
+/// Creates the future of one attempt at `step`. `None` if the step has no callee or no command for `purpose`.
 fn new_attempt(
     run: &Run,
     function: Option<&Function>,

@@ -520,7 +520,7 @@ impl EventWait<'_> {
         Ok(oldest)
     }
 
-    /// The events from `event` up to the postponement of the saga's work item. `None` unless `event` precedes the
+    /// The events from `event` up to the postponement of the saga's job. `None` unless `event` precedes the
     /// postponement, and the postponing effect has an awaited event too.
     async fn before_postponement(
         &self,
@@ -539,7 +539,7 @@ impl EventWait<'_> {
         let Some(next) = next.filter(|next| next.meta.position.offset.0 == offset) else {
             return Ok(None);
         };
-        // A command's own events count for its work item, and the event that has triggered a subscriber does not.
+        // A command's own events count for its job, and the event that has triggered a subscriber does not.
         let version = trigger_version.max(next.meta.version - 1);
         let last = EventCursor { offset, version };
         Ok((first.version <= version).then_some(MissedEvents { first: Some(first), last }))

@@ -87,7 +87,7 @@ pub(crate) struct Signals {
     /// event. For a fault it is the time of the cause: the end of the awaited stream, or an event of another tenant.
     /// For a wait of a `next_all` it is the time of the group's last event.
     pub(super) times: BTreeMap<u32, Timestamp>,
-    /// For the waits of a `next_all`, the times of the events that the last read has found, also of those held back.
+    /// For the waits of a `next_all`, the times of the events that the last read has found, also of those withheld.
     group_arrivals: BTreeMap<u32, Timestamp>,
     /// The steps of children whose answer the function may have dropped, and that it wants to begin again. The next
     /// read checks whether such an answer held an event, which is then lost.
@@ -401,7 +401,7 @@ impl Signals {
         self.group_arrivals.clear();
         let has_groups = signals.iter().any(|signal| group_of(function, signal.step).is_some());
         if has_groups && let Some(function) = function {
-            self.hold_back_groups(signals, function);
+            self.withhold_groups(signals, function);
         }
         // The sort is stable, so the events of a `next_all` keep the order of their searches.
         signals.sort_by_key(|signal| (signal.offset, signal.index));
@@ -582,7 +582,7 @@ impl Signals {
     ///
     /// A complete group moves to the place and the time of its last event. So no timer and no other signal comes
     /// between its events.
-    fn hold_back_groups(&mut self, signals: &mut Vec<Signal>, function: &Function) {
+    fn withhold_groups(&mut self, signals: &mut Vec<Signal>, function: &Function) {
         let mut groups = BTreeMap::<RequestId, Vec<Signal>>::new();
         for signal in std::mem::take(signals) {
             match (group_of(Some(function), signal.step), time_of_event(&signal)) {

@@ -86,7 +86,7 @@ pub(super) fn trouble(saga: &SagaSummary) -> Option<Trouble> {
     if matches!(saga.state, SagaState::Paused | SagaState::Stuck)
         && let Some(reason) = &saga.reason
     {
-        return Some(Trouble { state: saga.state.as_str(), cause: cause_of_blocker(reason) });
+        return Some(Trouble { state: saga.state.as_str(), cause: pattern_of_blocker(reason) });
     }
     let failures = saga.failures.as_ref()?;
     Some(Trouble { state: "failing", cause: pattern(&failures.last_error) })
@@ -105,7 +105,7 @@ fn group_id(saga: &SagaSummary) -> Option<String> {
 /// [`pattern`] alone would mask that name too. Sagas that are blocked at different steps would then share a group, and
 /// one `skip` of the group would skip different steps. A step's name still loses its key and its numbers: `pay/ann`
 /// becomes `pay/…`.
-fn cause_of_blocker(reason: &str) -> String {
+fn pattern_of_blocker(reason: &str) -> String {
     let Some(NameInReason { before, name, after, is_compensation }) =
         stored_texts::split_name(reason)
     else {
@@ -159,7 +159,7 @@ mod tests {
             ("step `charge.v2` has failed: no", "step `charge.#` has failed: no"),
             ("the function has panicked: no `ann`", "the function has panicked: no `…`"),
         ] {
-            assert_eq!(cause_of_blocker(reason), expected);
+            assert_eq!(pattern_of_blocker(reason), expected);
         }
     }
 }

@@ -166,7 +166,7 @@ impl StepFailures {
         }
 
         // Even with separate records, keep the step that has failed most often in the saga's record. The scheduler
-        // reads only that record when it counts the failing work items.
+        // reads only that record when it counts the failing sagas.
         let inline_count = if is_separate { 1 } else { INLINE_MAX };
         record.failures.clear();
         for &(_, step) in index.by_attempts.iter().rev().take(inline_count) {

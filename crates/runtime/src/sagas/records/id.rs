@@ -137,7 +137,7 @@ impl SagaId {
         StreamName::from_stored([CANCEL_PREFIX, self.name()].concat())
     }
 
-    /// Adds a wake-up to `writes`: a pointer (a record that tells the scheduler when a work item is due) that makes the
+    /// Adds a wake-up to `writes`: a pointer (a record that tells the scheduler when a saga is due) that makes the
     /// saga due at once.
     ///
     /// The pointer's key has a random nonce, so that removing one wake-up never removes another.

@@ -14,7 +14,7 @@
 //! # The effect
 //!
 //! Besides the new events, the effect writes the saga's record. It also keeps one *pointer* for each of the record's
-//! *alarms* (due times). A pointer is a small record by which the scheduler finds a due work item.
+//! *alarms* (due times). A pointer is a small record by which the scheduler finds a due saga.
 //!
 //! The effect has the condition that the saga's record is unchanged. So if two nodes run the same saga, only one effect
 //! counts.
@@ -66,7 +66,7 @@ pub(crate) struct Instance {
     pub(crate) pending: Writes,
     /// An estimate of the size of `pending`.
     pub(crate) pending_bytes: usize,
-    /// The keys of the pointers (the records that tell the scheduler when a work item is due) for which the scheduler
+    /// The keys of the pointers (the records that tell the scheduler when a saga is due) for which the scheduler
     /// has woken this saga's worker. The next effect deletes them.
     pub(crate) pointers: Vec<StreamName>,
     /// Whether the saga may have [cursor records](crate::sagas::waits::cursors), which say up to where it or its

@@ -35,7 +35,7 @@ pub(crate) struct SagaRecord {
     #[prost(uint64, tag = "2")]
     pub(crate) run_start: u64,
     /// The times at which the scheduler must run the saga. For each alarm there is a pointer, a separate record by
-    /// which the scheduler finds due work items. A running saga has a single alarm, which is always due. Any other saga
+    /// which the scheduler finds due sagas. A running saga has a single alarm, which is always due. Any other saga
     /// has at most two: its next due time in journal time, and its next due time on the wall clock.
     #[prost(message, repeated, tag = "3")]
     pub(crate) alarms: Vec<Time>,
@@ -73,7 +73,7 @@ pub(crate) struct SagaRecord {
     /// A copy of [`RunStart::tuple_order`](super::event::RunStart::tuple_order).
     #[prost(fixed64, tag = "15")]
     pub(crate) tuple_order: u64,
-    /// A node that takes over the work items retries each saga that is [blocked by code](Blocker::is_by_code). During
+    /// A node that takes over the sagas retries each saga that is [blocked by code](Blocker::is_by_code). During
     /// that retry, this field keeps the wall time of the original block. If the saga is blocked again, the new blocker
     /// inherits that time. Reset to zero once the saga records an event or waits.
     #[prost(uint64, tag = "20")]
@@ -101,7 +101,7 @@ pub(crate) struct Blocker {
     #[prost(string, tag = "1")]
     pub(crate) reason: String,
     /// True if the program's code is the cause, so that another release may be able to continue. Each node that takes
-    /// over the work items retries such a saga.
+    /// over the sagas retries such a saga.
     #[prost(bool, tag = "2")]
     pub(crate) is_by_code: bool,
     /// The step that an operator may skip.
@@ -153,7 +153,7 @@ impl Blocker {
         Self { reason: shortened(reason.as_ref()), is_by_code: true, ..Self::default() }
     }
 
-    /// A blocker for a step or a compensation that has failed. A node that takes over the work items does not retry
+    /// A blocker for a step or a compensation that has failed. A node that takes over the sagas does not retry
     /// such a saga.
     pub(crate) fn by_step(step: u32, reason: &str) -> Self {
         Self { reason: shortened(reason), step: Some(step), ..Self::default() }

@@ -63,7 +63,7 @@ pub(crate) struct Function {
     pub(crate) driver: Driver,
     /// The name of the saga.
     stream: StreamName,
-    /// The work item context that all `saga.run` closures of the function share. `None` before the first attempt at
+    /// The work item that all `saga.run` closures of the function share. `None` before the first attempt at
     /// such a closure.
     pub(crate) work: Option<CurrentWork>,
     /// The names that the function has passed to `saga.id`.
@@ -72,7 +72,7 @@ pub(crate) struct Function {
     // The requests of the function.
     /// For each request that has a plan, the number of its step.
     pub(crate) numbers: BTreeMap<RequestId, u32>,
-    /// The planned steps that have no result yet and whose futures the function still holds, by step number.
+    /// The planned steps that have no result yet and whose futures the function still retains, by step number.
     pub(crate) open: BTreeMap<u32, OpenRequest>,
     /// The requests that have no plan yet.
     pub(crate) new: BTreeMap<RequestId, Box<StepRequest>>,
@@ -329,7 +329,7 @@ impl Function {
         }
     }
 
-    /// Polls the function to find out whether it awaits the open step `number` now. It may merely hold the step's
+    /// Polls the function to find out whether it awaits the open step `number` now. It may merely retain the step's
     /// future, as after that future has lost a `select`.
     pub(crate) fn probe(&mut self, number: u32) -> bool {
         self.open.get(&number).is_some_and(|open| self.driver.probe(open.id))

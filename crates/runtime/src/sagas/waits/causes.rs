@@ -146,7 +146,7 @@ impl Instance {
         let mut cause = began.cause.clone().unwrap_or_default();
         // A saga that was stored without a cause passes no offset on.
         cause.offset = if began.cause.is_some() { self.events_from() } else { None };
-        // A saga that an earlier release has begun may have this field. Its work items must not go back to that cause,
+        // A saga that an earlier release has begun may have this field. Its jobs must not go back to that cause,
         // since the saga has not.
         cause.replaced = None;
         cause.add(&began.input.name);

@@ -82,7 +82,7 @@ pub(crate) async fn is_lost_with_child(
 
 /// True if the child `name`, or one of its descendants, has received an event and has used it for nothing but its
 /// answer. If the parent drops that answer, the event is lost.
-pub(crate) async fn answer_holds_event(scheduler: &Scheduler, name: &str) -> Result<bool, Fault> {
+pub(crate) async fn answer_has_event(scheduler: &Scheduler, name: &str) -> Result<bool, Fault> {
     let mut next = Some(SagaId::named(name));
     while let Some(id) = next.take() {
         let Some(saga) = Instance::load(scheduler.journal(), &id).await? else { break };

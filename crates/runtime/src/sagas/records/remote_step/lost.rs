@@ -21,7 +21,7 @@ use crate::sagas::{PREFIX, SagaId};
 /// The number of `Settled` events in one read.
 const PAGE_EVENTS: usize = 1000;
 
-/// A [`LostStep`], with what the list of lost work items needs in addition.
+/// A [`LostStep`], with what the list of lost jobs needs in addition.
 pub(crate) struct FoundStep {
     pub(crate) step: LostStep,
     /// The effect that has recorded the answer in this journal.

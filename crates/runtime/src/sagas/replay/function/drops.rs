@@ -144,14 +144,14 @@ impl Function {
             .collect()
     }
 
-    /// Fails if the function has dropped the reply of the step `child`, and that reply `holds_event`.
+    /// Fails if the function has dropped the reply of the step `child`, and that reply `has_event`.
     pub(crate) fn check_dropped_child(
         &mut self,
         child: u32,
-        holds_event: bool,
+        has_event: bool,
         history: &RunHistory,
     ) -> Result<(), Blocker> {
-        if !holds_event || !self.has_dropped(child, history) {
+        if !has_event || !self.has_dropped(child, history) {
             self.drop_trials.harmless.insert(child);
             return Ok(());
         }
