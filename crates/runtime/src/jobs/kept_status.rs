@@ -57,7 +57,7 @@ pub(crate) struct KeptStatus {
     /// The wall time until which the status is kept; zero while it is open.
     #[prost(uint64, tag = "4")]
     pub(super) until_ms: u64,
-    #[prost(enumeration = "SendEnd", tag = "5")]
+    #[prost(enumeration = "JobEnd", tag = "5")]
     pub(super) end: i32,
     /// The encoded reply or rejection.
     #[prost(bytes = "bytes", tag = "6")]

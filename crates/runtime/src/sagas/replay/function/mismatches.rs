@@ -14,8 +14,8 @@
 //! have added `room`, or it may have renamed `hotel`. A replay cannot tell, so the program must say which: it marks
 //! `room` with `.added()`, or calls `saga.removed("hotel")`. Otherwise the saga pauses until an operator decides.
 //!
-//! A recorded step is **missing** while the function has neither
-//! asked for it nor declared it as removed, and no operator has skipped it.
+//! A recorded step is **missing** while the function has neither asked for it nor declared it as removed, and no operator
+//! has skipped it.
 //!
 //! # Shifted names
 //!
