@@ -16,7 +16,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tower::Service;
 
 use crate::connector::{Connector, Peer};
-use crate::error::{Error, cause};
+use crate::error::{Error, reason};
 use crate::proxies::Proxy;
 use crate::stream::Stream;
 use crate::url::is_tls;
@@ -122,7 +122,7 @@ impl Client {
             Err(error) if error.is::<LengthLimitError>() => {
                 Err(Error::TooLarge { status, bytes_max })
             }
-            Err(error) => Err(Error::Broken(cause(&*error))),
+            Err(error) => Err(Error::Broken(reason(&*error))),
         }
     }
 
@@ -138,9 +138,9 @@ impl Client {
         Box::pin(async {
             response.await.map_err(|error| {
                 if error.is_connect() {
-                    Error::NotSent(cause(&error))
+                    Error::NotSent(reason(&error))
                 } else {
-                    Error::Broken(cause(&error))
+                    Error::Broken(reason(&error))
                 }
             })
         })

@@ -14,7 +14,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::sync::oneshot;
 use tower::{ServiceExt, service_fn};
 
-use crate::error::cause;
+use crate::error::reason;
 use crate::proxies::{Proxies, Proxy};
 use crate::url::{address, is_tls};
 
@@ -147,7 +147,7 @@ impl Connector {
 
     async fn through(&self, proxy: &Proxy, url: &Uri, peer: Peer) -> Result<Connection, String> {
         let server = proxy.server()?;
-        let failed = |error| failure_of(proxy, &cause(&error));
+        let failed = |error| failure_of(proxy, &reason(&error));
         let connection = self.connect_to_any(&address(server.uri())).await.map_err(failed)?;
         let connection =
             self.secure(connection, server.uri(), Peer::Proxy).await.map_err(failed)?;
@@ -165,7 +165,7 @@ impl Connector {
         // With its port, since the tunnel assumes 443.
         let target = Uri::try_from(address(url)).map_err(|error| error.to_string())?;
         let opened = tunnel.oneshot(target).await.map(TokioIo::into_inner);
-        opened.map_err(|error| failure_of(proxy, &cause(&error)))
+        opened.map_err(|error| failure_of(proxy, &reason(&error)))
     }
 
     /// Tries the next address of the name while the former ones are silent.
@@ -207,7 +207,7 @@ impl Connector {
         secured
             .await
             .map(Connection::new)
-            .map_err(|error| io::Error::new(error.kind(), cause(&error)))
+            .map_err(|error| io::Error::new(error.kind(), reason(&error)))
     }
 
     #[cfg(not(feature = "tls"))]

@@ -41,7 +41,7 @@ impl fmt::Display for Error {
 impl error::Error for Error {}
 
 /// The innermost error. Those around it only name the step of the client.
-pub(crate) fn cause(error: &(dyn error::Error + 'static)) -> String {
+pub(crate) fn reason(error: &(dyn error::Error + 'static)) -> String {
     #[cfg(feature = "tls")]
     if let Some(words) = catga_host::tls_client::explain(error) {
         return words;

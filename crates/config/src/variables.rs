@@ -102,7 +102,9 @@ pub(crate) fn misspellings_of_settings(
     };
     let unset: Vec<_> = all.filter(is_unset).map(Spellings::of).collect();
     let is_read = |name: &String| {
-        entries.iter().any(|entry| matches!(&entry.origin, Origin::Variable(it) if it == name))
+        entries
+            .iter()
+            .any(|entry| matches!(&entry.origin, Origin::Variable(variable) if variable == name))
     };
     // Kubernetes sets `NAME_PORT` to such an address for each service.
     let is_of_service = |value: &OsString| value.as_encoded_bytes().starts_with(b"tcp://");

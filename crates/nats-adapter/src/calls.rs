@@ -203,7 +203,7 @@ impl NatsCalls {
                 }
             };
             match ended {
-                Ok(it) if it.headers.get(wire::NO_PERMIT).is_some() => {
+                Ok(response) if response.headers.get(wire::NO_PERMIT).is_some() => {
                     callees.forget_permit(subject)
                 }
                 Err(CallError::NotSent(_)) => roster.note_refusal(node),

@@ -8,7 +8,7 @@ use crate::session::Session;
 
 /// The class of a table's error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cause {
+enum ErrorClass {
     /// The statement fails each time.
     Statement,
     /// The server or its configuration is at fault. A retry may succeed.
@@ -24,10 +24,10 @@ pub(crate) fn statement_error(
     location: &Location,
 ) -> TableError {
     let reason = session.reason(error);
-    match cause(error) {
-        Cause::Statement => TableError::Statement { index, reason },
-        Cause::Server => TableError::Unavailable(format!("{location}: {reason}")),
-        Cause::Damage => TableError::Damaged(format!("{location}: {reason}")),
+    match classify(error) {
+        ErrorClass::Statement => TableError::Statement { index, reason },
+        ErrorClass::Server => TableError::Unavailable(format!("{location}: {reason}")),
+        ErrorClass::Damage => TableError::Damaged(format!("{location}: {reason}")),
     }
 }
 
@@ -61,25 +61,29 @@ pub(crate) fn is_disconnected(error: &Error) -> bool {
 /// Classifies errors by their codes (<https://www.postgresql.org/docs/current/errcodes-appendix.html>).
 ///
 /// A statement error makes a dead letter, so every error that an operator can correct counts as a server error.
-fn cause(error: &Error) -> Cause {
+fn classify(error: &Error) -> ErrorClass {
     let Some(code) = error.code().map(SqlState::code) else {
-        return if value_error(error).is_some() { Cause::Statement } else { Cause::Server };
+        return if value_error(error).is_some() {
+            ErrorClass::Statement
+        } else {
+            ErrorClass::Server
+        };
     };
     if error.as_db_error().is_some_and(lacks_identity) {
-        return Cause::Server;
+        return ErrorClass::Server;
     }
     match (code.get(..2).unwrap_or_default(), code) {
         // Data or an index is corrupted.
-        (_, "XX001" | "XX002") => Cause::Damage,
+        (_, "XX001" | "XX002") => ErrorClass::Damage,
         // Connection; authorization; transaction conflict; insufficient resources; shutdown, startup or cancellation;
         // system error; internal error.
-        ("08" | "28" | "40" | "53" | "57" | "58" | "XX", _) => Cause::Server,
+        ("08" | "28" | "40" | "53" | "57" | "58" | "XX", _) => ErrorClass::Server,
         // Read-only; idle for too long; no such database; no permission; locked by others; statements that a pooler
         // has prepared on another connection.
         (
             _,
             "25006" | "25P03" | "25P04" | "3D000" | "42501" | "55006" | "55P03" | "26000" | "42P05",
-        ) => Cause::Server,
-        _ => Cause::Statement,
+        ) => ErrorClass::Server,
+        _ => ErrorClass::Statement,
     }
 }

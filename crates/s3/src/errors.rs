@@ -30,7 +30,7 @@ impl Explainer {
             None if kind(error) == Some(HttpErrorKind::Decode) => {
                 "the response is invalid".to_owned()
             }
-            None => cause(error),
+            None => reason(error),
         };
         ObjectError::Denied(format!(
             "cannot get credentials from {}: {}",
@@ -61,9 +61,9 @@ impl Explainer {
         let Some((status, body)) = response(error) else {
             return match kind(error) {
                 Some(HttpErrorKind::Request) => {
-                    ObjectError::Unavailable(format!("{server} is unavailable: {}", cause(error)))
+                    ObjectError::Unavailable(format!("{server} is unavailable: {}", reason(error)))
                 }
-                _ => other(format!("the request to {server} failed: {}", cause(error))),
+                _ => other(format!("the request to {server} failed: {}", reason(error))),
             };
         };
         let said = summary(status, body, used);
@@ -154,7 +154,7 @@ fn kind(error: &object_store::Error) -> Option<HttpErrorKind> {
     chain(error).find_map(|cause| cause.downcast_ref::<HttpError>()).map(HttpError::kind)
 }
 
-fn cause(error: &object_store::Error) -> String {
+fn reason(error: &object_store::Error) -> String {
     chain(error).last().map(ToString::to_string).unwrap_or_default()
 }
 

@@ -62,7 +62,7 @@ pub(crate) struct Driver {
     drain: Option<Drain>,
     end_check: Option<EndCheck>,
     claim: Option<Claim>,
-    hold: Option<(Duration, Option<oneshot::Sender<u64>>)>,
+    write_pause: Option<(Duration, Option<oneshot::Sender<u64>>)>,
     /// The time until which a shutdown waits for the records in flight.
     stop_at: Option<Duration>,
     timer: Option<(Duration, BoxFuture<'static, ()>)>,
@@ -97,7 +97,7 @@ impl Driver {
             drain: None,
             end_check: None,
             claim: None,
-            hold: None,
+            write_pause: None,
             stop_at: None,
             timer: None,
             shared,
@@ -164,8 +164,8 @@ impl Driver {
                 DriverMessage::Append(append) => append.fail(&self.not_leader(), ""),
                 DriverMessage::Read(read) if accepts => self.pipeline.push_read(read),
                 DriverMessage::Barrier if accepts => self.pipeline.request_barrier(),
-                DriverMessage::Hold(until, reply) if accepts => {
-                    self.hold = Some((until, Some(reply)))
+                DriverMessage::PauseWrites(until, reply) if accepts => {
+                    self.write_pause = Some((until, Some(reply)))
                 }
                 DriverMessage::Claim(claim) if !self.leads() && !self.pipeline.has_slots() => {
                     self.claim = Some(claim);
@@ -179,7 +179,9 @@ impl Driver {
                     let why = "the log stopped before the entry counted";
                     self.pipeline.reject_queued(&AppendRejection::Stopped, why);
                 }
-                DriverMessage::Read(_) | DriverMessage::Hold(..) | DriverMessage::Claim(_) => {}
+                DriverMessage::Read(_)
+                | DriverMessage::PauseWrites(..)
+                | DriverMessage::Claim(_) => {}
                 DriverMessage::Barrier | DriverMessage::Recheck(_) | DriverMessage::Wake => {}
             }
         }
@@ -203,8 +205,8 @@ impl Driver {
     /// True if the timer has fired. A running timer is replaced only for an earlier deadline, so that a steady load
     /// does not start a timer for each append.
     fn poll_timer(&mut self, cx: &mut Context<'_>, now: Duration) -> bool {
-        let hold = self.hold.as_ref().map(|(until, _)| *until);
-        let times = [self.pipeline.deadline(), self.pipeline.retry_at(), hold, self.stop_at];
+        let write_pause = self.write_pause.as_ref().map(|(until, _)| *until);
+        let times = [self.pipeline.deadline(), self.pipeline.retry_at(), write_pause, self.stop_at];
         if let Some(next) = times.into_iter().flatten().filter(|at| *at > now).min()
             && self.timer.as_ref().is_none_or(|(at, _)| next < *at)
         {

@@ -20,7 +20,7 @@ pub(crate) enum DriverMessage {
     Claim(Claim),
     /// Pauses building records until this time or the next claim, so that another node can write. Replies with the
     /// last place once all of this node's records have counted.
-    Hold(Duration, oneshot::Sender<u64>),
+    PauseWrites(Duration, oneshot::Sender<u64>),
     /// Compares the tape with the window again, for this reason.
     Recheck(&'static str),
     /// The apply thread has room again.

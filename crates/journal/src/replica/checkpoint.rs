@@ -23,7 +23,7 @@ use crate::{LogIndex, LogSnapshot, PendingSnapshot};
 /// How long a checkpoint or an install waits before it retries for disk space.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-struct CheckpointJob {
+struct PendingCheckpoint {
     /// Without the heads, which the index stores.
     engine: Engine<MemoryState>,
     index: LogIndex,
@@ -49,12 +49,12 @@ pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Faul
     state.frozen.push(history);
     let engine = state.engine.without_heads();
     disk.checkpoint_started();
-    let job = CheckpointJob { engine, index, offset };
+    let pending = PendingCheckpoint { engine, index, offset };
     let (done, written) = oneshot::channel();
     let host = Arc::clone(&disk.host);
     let shared = Arc::clone(shared);
     let write = async move {
-        let result = write(&shared, job).await;
+        let result = write(&shared, pending).await;
         // The receiver is gone if the log dropped the snapshot.
         let _ = done.send(result);
     };
@@ -84,11 +84,11 @@ fn encoded(engine: &Engine<MemoryState>) -> Bytes {
     engine.checkpoint()
 }
 
-/// Writes all frozen layers up to the offset of `job`.
-async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Fault> {
+/// Writes all frozen layers up to the offset of `pending`.
+async fn write(shared: &ReplicaShared, pending: PendingCheckpoint) -> Result<Bytes, Fault> {
     let disk = shared.disk()?;
     loop {
-        if let Some(manifest) = try_write(shared, &job).await? {
+        if let Some(manifest) = try_write(shared, &pending).await? {
             return Ok(manifest);
         }
         // The repair needs the write lock, so the checkpoint waits without it.
@@ -106,24 +106,27 @@ async fn write(shared: &ReplicaShared, job: CheckpointJob) -> Result<Bytes, Faul
 
 /// Returns the manifest of the checkpoint. None if the last segment is corrupt: it cannot be appended to until another
 /// node's copy replaces it.
-async fn try_write(shared: &ReplicaShared, job: &CheckpointJob) -> Result<Option<Bytes>, Fault> {
+async fn try_write(
+    shared: &ReplicaShared,
+    pending: &PendingCheckpoint,
+) -> Result<Option<Bytes>, Fault> {
     let disk = shared.disk()?;
     let guard = disk.write_lock.lock().await;
     if shared.archive()?.is_corrupt() {
         return Ok(None);
     }
-    if disk.newest().is_some_and(|newest| newest.index > job.index) {
+    if disk.newest().is_some_and(|newest| newest.index > pending.index) {
         // A newer snapshot was installed meanwhile, which replaced the frozen layers.
         return Ok(Some(Bytes::new()));
     }
-    let (layers, durable) = shared.read(|state| state.layers(job.offset))?;
+    let (layers, durable) = shared.read(|state| state.layers(pending.offset))?;
     let durable = durable.ok_or_else(faults::no_disk)?;
-    let engine = encoded(&job.engine);
-    observed::show(|observer| observer.checkpoint(&shared.node, job.index, &engine));
+    let engine = encoded(&pending.engine);
+    observed::show(|observer| observer.checkpoint(&shared.node, pending.index, &engine));
     let (new, manifest) = loop {
         let engine = engine.clone();
         let written =
-            write_layers(&layers, &durable, (job, engine), disk, shared.incarnation).await;
+            write_layers(&layers, &durable, (pending, engine), disk, shared.incarnation).await;
         match written {
             Err(error) if error.is_temporary() => {
                 // The log continues without a checkpoint, until its disk or the backlog is full.
@@ -159,14 +162,14 @@ async fn try_write(shared: &ReplicaShared, job: &CheckpointJob) -> Result<Option
     let data = manifest.encode();
     disk.checkpoint_finished(manifest);
     drop(guard);
-    disk.staging.clear_unless_newer(job.index).await;
+    disk.staging.clear_unless_newer(pending.index).await;
     Ok(Some(data))
 }
 
 async fn write_layers(
     layers: &[FrozenLayer],
     durable: &DurableState,
-    (job, engine): (&CheckpointJob, Bytes),
+    (pending, engine): (&PendingCheckpoint, Bytes),
     disk: &ReplicaDisk,
     incarnation: u64,
 ) -> Result<(DurableState, Manifest), SegmentError> {
@@ -175,11 +178,11 @@ async fn write_layers(
     let archive = durable.archive.append(records).await?;
     let changes =
         Memtable::merge(&layers.iter().map(|(_, memtable)| &**memtable).collect::<Vec<_>>());
-    let time_ms = job.engine.time_ms();
+    let time_ms = pending.engine.time_ms();
     let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);
     let index = durable.index.with_changes_expiring(changes, &is_expired).await?;
     let new = DurableState::new(archive, index);
-    let manifest = disk.checkpoints.write(incarnation, job.index, engine, &new).await?;
+    let manifest = disk.checkpoints.write(incarnation, pending.index, engine, &new).await?;
     Ok((new, manifest))
 }
 

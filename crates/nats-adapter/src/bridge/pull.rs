@@ -34,7 +34,7 @@ const ACK: Bytes = Bytes::from_static(b"+ACK");
 const NAK: Bytes = Bytes::from_static(b"-NAK");
 
 /// The reply subject of the message that is not acknowledged yet.
-type Held = Arc<Mutex<Option<Subject>>>;
+type Unacknowledged = Arc<Mutex<Option<Subject>>>;
 
 pub(super) struct QueueReader {
     connection: NatsConnection,
@@ -43,7 +43,7 @@ pub(super) struct QueueReader {
     /// None once the reader is dropped.
     responses: Option<Subscriber>,
     losses: watch::Receiver<()>,
-    held: Held,
+    unacked: Unacknowledged,
     /// When the server delivers the messages again that were pending at the start.
     earlier_due: Option<Instant>,
 }
@@ -66,8 +66,8 @@ impl QueueReader {
         let earlier_due =
             (info.num_ack_pending > 0).then(|| Instant::now() + wait + ACK_WAIT_MARGIN);
         let responses = Some(responses);
-        let held = Held::default();
-        let reader = Self { connection, consumer, inbox, responses, losses, held, earlier_due };
+        let unacked = Unacknowledged::default();
+        let reader = Self { connection, consumer, inbox, responses, losses, unacked, earlier_due };
         let unreadable = unreadable.map(|StoredMessage { sequence, time, message, .. }| {
             // The reply subject of the delivery that the client could not parse.
             let stream = &info.stream_name;
@@ -84,14 +84,14 @@ impl QueueReader {
             let message = self.pull().await?;
             let reply = message.reply.clone();
             let reply = reply.ok_or_else(|| Unavailable::new("a delivery has no reply subject"))?;
-            hold(&self.held, Some(reply.clone()));
+            replace_unacked(&self.unacked, Some(reply.clone()));
             let context = jetstream::new(self.connection.client().clone());
             let message = jetstream::Message { message, context };
             let info = message.info().map_err(Unavailable::new)?;
             if info.delivered == 1 && self.wait_for_earlier().await? {
                 let handed_back = self.connection.client().request(reply, NAK).await;
                 handed_back.map_err(Unavailable::new)?;
-                hold(&self.held, None);
+                replace_unacked(&self.unacked, None);
                 continue;
             }
             let place = (info.stream_sequence, nanos(info.published));
@@ -159,26 +159,26 @@ impl QueueReader {
         let stream = &self.consumer.cached_info().stream_name;
         message.id.get_or_insert_with(|| format!("{stream}-{sequence}-{time}"));
         let connection = self.connection.clone();
-        let held = self.held.clone();
+        let unacked = self.unacked.clone();
         let acknowledge = Box::pin(async move {
             connection.client().request(reply, ACK).await.map_err(Unavailable::new)?;
-            hold(&held, None);
+            replace_unacked(&unacked, None);
             Ok(())
         });
         Delivery { message, acknowledge }
     }
 }
 
-/// Hands back the message that is held or on its way. If that fails, the next reader waits for it.
+/// Hands back the message that is unacknowledged or on its way. If that fails, the next reader waits for it.
 impl Drop for QueueReader {
     fn drop(&mut self) {
         let Some(mut responses) = self.responses.take() else { return };
         let connection = self.connection.clone();
-        let held = hold(&self.held, None);
+        let unacked = replace_unacked(&self.unacked, None);
         let hand_back = async move {
             responses.drain().await.ok()?;
             let arrived = responses.filter_map(|message| std::future::ready(message.reply));
-            let mut replies = iter(held).chain(arrived);
+            let mut replies = iter(unacked).chain(arrived);
             while let Some(reply) = replies.next().await {
                 connection.client().request(reply, NAK).await.ok()?;
             }
@@ -190,9 +190,9 @@ impl Drop for QueueReader {
     }
 }
 
-/// Returns the subject that was held before.
-fn hold(held: &Held, reply: Option<Subject>) -> Option<Subject> {
-    std::mem::replace(&mut *held.lock(), reply)
+/// Returns the reply subject of the former message.
+fn replace_unacked(unacked: &Unacknowledged, reply: Option<Subject>) -> Option<Subject> {
+    std::mem::replace(&mut *unacked.lock(), reply)
 }
 
 /// The oldest message that the consumer has delivered and that is not acknowledged.

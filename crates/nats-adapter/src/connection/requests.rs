@@ -57,7 +57,7 @@ impl RequestTable {
     pub(super) fn complete(&self, response: Message) {
         let number = response.subject.rsplit('.').next().and_then(|number| number.parse().ok());
         let waiting = number.and_then(|number| match self.0.lock().waiting.entry(number) {
-            Entry::Occupied(it) if it.get().reply == response.subject => Some(it.remove()),
+            Entry::Occupied(entry) if entry.get().reply == response.subject => Some(entry.remove()),
             _ => None,
         });
         if let Some(Waiting { sender, .. }) = waiting {

@@ -25,8 +25,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(1);
 const RESCAN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The limits of the rows that are delivered and not acknowledged. The last row may exceed the bytes.
-const HELD_ROWS_MAX: usize = 1024;
-const HELD_BYTES_MAX: usize = 16 << 20;
+const UNACKED_ROWS_MAX: usize = 1024;
+const UNACKED_BYTES_MAX: usize = 16 << 20;
 
 /// A recorded row, and the channel that confirms its removal with a receipt.
 type Acknowledgement = (TakenRow, oneshot::Sender<Result<u64, Unavailable>>);
@@ -34,7 +34,7 @@ type Acknowledgement = (TakenRow, oneshot::Sender<Result<u64, Unavailable>>);
 pub(super) struct Poller {
     table: Table,
     /// The size of each row that is delivered and not acknowledged.
-    held: HashMap<Uuid, usize>,
+    unacked: HashMap<Uuid, usize>,
     rows: mpsc::Sender<Result<CommandRow, Unavailable>>,
     last_seen: LastSeen,
     /// Gets each change of `last_seen`.
@@ -44,13 +44,13 @@ pub(super) struct Poller {
 impl Poller {
     /// The task ends with its first error, or when the rows are dropped.
     pub(super) fn start(table: Table, reported: watch::Sender<String>) -> CommandRows {
-        let (rows, mut received) = mpsc::channel(HELD_ROWS_MAX);
+        let (rows, mut received) = mpsc::channel(UNACKED_ROWS_MAX);
         table.server.clone().thread.spawn(async move {
             // The receiver outlives the error, so that the inbox gets that before any closed channel.
-            let (tx, mut rx) = mpsc::channel(HELD_ROWS_MAX);
+            let (tx, mut rx) = mpsc::channel(UNACKED_ROWS_MAX);
             let mut poller = Self {
                 table,
-                held: HashMap::new(),
+                unacked: HashMap::new(),
                 rows,
                 last_seen: LastSeen::default(),
                 reported,
@@ -75,14 +75,14 @@ impl Poller {
                 progress = Progress::START;
                 scanned_at = Instant::now();
             }
-            let rows = HELD_ROWS_MAX - self.held.len();
-            let bytes = HELD_BYTES_MAX.saturating_sub(self.held.values().sum());
+            let rows = UNACKED_ROWS_MAX - self.unacked.len();
+            let bytes = UNACKED_BYTES_MAX.saturating_sub(self.unacked.values().sum());
             if rows > 0 && bytes > 0 {
                 for (row, message) in
-                    self.table.poll(&mut progress, self.held.keys(), (rows, bytes)).await?
+                    self.table.poll(&mut progress, self.unacked.keys(), (rows, bytes)).await?
                 {
                     active_at = Instant::now();
-                    self.held.insert(row.id, message.body.len());
+                    self.unacked.insert(row.id, message.body.len());
                     let acknowledge = acknowledge(row, tx.clone());
                     let _ = self.rows.send(Ok(CommandRow { message, acknowledge })).await;
                 }
@@ -112,7 +112,7 @@ impl Poller {
                     self.reported.send_replace(self.last_seen.to_string());
                 }
                 for (taken, confirmation) in done.iter().zip(confirmations) {
-                    self.held.remove(&taken.row.id);
+                    self.unacked.remove(&taken.row.id);
                     let _ = confirmation.send(removed.clone());
                 }
                 removed?;

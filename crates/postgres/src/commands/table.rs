@@ -19,7 +19,7 @@ use crate::tables::quoted;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A stricter isolation would fail transactions of the program. The lock timeout keeps connections from piling up
-/// behind a migration. The statistics of a queue are always stale, so the planner is held to the indexes.
+/// behind a migration. The statistics of a queue are always stale, so the planner is forced to use the indexes.
 const SETTINGS: &str = "set transaction isolation level read committed; set local lock_timeout = '5s'; \
     set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off; \
     set local plan_cache_mode = force_generic_plan";
@@ -218,17 +218,17 @@ impl Table {
         })
     }
 
-    /// Reads the next rows that are not `held` and need not wait, until it has so many `rows` or `bytes`.
+    /// Reads the next rows that are not `unacked` and need not wait, until it has so many `rows` or `bytes`.
     pub(super) async fn poll(
         &mut self,
         progress: &mut Progress,
-        held: impl Iterator<Item = &Uuid>,
+        unacked: impl Iterator<Item = &Uuid>,
         (rows, bytes): (usize, usize),
     ) -> Result<Vec<(RowId, BrokerMessage)>, Unavailable> {
-        let held = array(held);
+        let unacked = array(unacked);
         let mut limit = rows;
         loop {
-            let page = self.read(progress, &held, limit, bytes).await?;
+            let page = self.read(progress, &unacked, limit, bytes).await?;
             // The team has just applied a newer schema, so the page may lack rows with options.
             if page.has_options != self.has_options {
                 self.has_options = page.has_options;
@@ -246,11 +246,11 @@ impl Table {
         }
     }
 
-    /// Reads the next rows whose ids are not in the array `held`, until it has so many `rows` or `bytes`.
+    /// Reads the next rows whose ids are not in the array `unacked`, until it has so many `rows` or `bytes`.
     async fn read(
         &self,
         progress: &Progress,
-        held: &str,
+        unacked: &str,
         rows: usize,
         bytes: usize,
     ) -> Result<Page, Unavailable> {
@@ -259,7 +259,7 @@ impl Table {
         let seen = quoted(&progress.snapshot, '\'');
         let generation = write_back::generation(self.journal.cast_unsigned());
         let arguments = format!(
-            "{inbox}, {is_default}, {from}, nullif({seen}, '')::pg_snapshot, {held}, {rows}, {bytes}"
+            "{inbox}, {is_default}, {from}, nullif({seen}, '')::pg_snapshot, {unacked}, {rows}, {bytes}"
         );
         let source = if self.has_options {
             format!("catga.next_rows({arguments}, {})", self.takes_options)

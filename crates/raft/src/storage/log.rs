@@ -1,7 +1,7 @@
 //! The Raft log in segment files, for openraft and for a node without peers.
 //!
 //! One task, the [`writer`], writes everything in one order: entries, votes, truncations and purges. It writes all
-//! queued jobs together, syncs once, and then answers them. So a vote never becomes durable before
+//! queued requests together, syncs once, and then answers them. So a vote never becomes durable before
 //! an earlier entry.
 //!
 //! At startup, [`survey`] finds the segments and [`replay`] reads their records, both for [`recover`].
@@ -44,7 +44,7 @@ use tokio::sync::{mpsc, oneshot};
 use self::entries::Entries;
 use self::slow_syncs::SlowSyncs;
 use self::sync_times::SyncTimes;
-use self::writer::{WriteJob, WriteWaiter, run_with_task};
+use self::writer::{WriteRequest, WriteWaiter, run_with_task};
 use crate::raft::batch::log_index;
 use crate::{LogId, TypeConfig, Vote};
 
@@ -84,7 +84,7 @@ struct Inner {
     dir: PathBuf,
     shared: Arc<LogShared>,
     /// Processed in order. Bounded by openraft's writes in flight.
-    jobs: mpsc::UnboundedSender<WriteJob>,
+    requests: mpsc::UnboundedSender<WriteRequest>,
     /// Taken by [`LogStorage::spawn_beside_writer`].
     beside_writer: Mutex<Option<oneshot::Sender<BoxFuture<'static, ()>>>>,
 }
@@ -106,7 +106,7 @@ struct LogShared {
     is_stopping: AtomicBool,
     /// The error that has ended the writer.
     failure: OnceLock<String>,
-    /// When the writer woke up last; none while it waits for jobs.
+    /// When the writer woke up last; none while it waits for requests.
     busy_since: Mutex<Option<Duration>>,
     sync_times: SyncTimes,
     slow_syncs: SlowSyncs,
@@ -175,13 +175,13 @@ impl LogStorage {
         let recovered = recover::recover(host, files, dir, &options, existed).await?;
         let entries = Mutex::new(recovered.entries);
         let shared = Arc::new(LogShared { entries, ..LogShared::default() });
-        let (jobs, queue) = mpsc::unbounded_channel();
+        let (requests, queue) = mpsc::unbounded_channel();
         let writer = recovered.writer.run(Arc::clone(&shared), queue);
         let (beside_writer, task) = oneshot::channel();
         drop(host.spawn_thread("log-flush", Box::pin(run_with_task(Box::pin(writer), task))));
         let dir = dir.to_owned();
         let beside_writer = Mutex::new(Some(beside_writer));
-        Ok(Self(Arc::new(Inner { host: Arc::clone(host), dir, shared, jobs, beside_writer })))
+        Ok(Self(Arc::new(Inner { host: Arc::clone(host), dir, shared, requests, beside_writer })))
     }
 
     /// Runs `task` on the thread of the writer, so that its writes wake no other thread. Drops it
@@ -195,7 +195,7 @@ impl LogStorage {
     pub(crate) async fn append_durably(&self, entries: Vec<EntryOf<TypeConfig>>) -> io::Result<()> {
         let (flushed, wait) = oneshot::channel();
         self.0.shared.entries.lock().append(&entries)?;
-        self.send(WriteJob::Append(entries, WriteWaiter::Other(flushed)))?;
+        self.send(WriteRequest::Append(entries, WriteWaiter::Other(flushed)))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before an entry was flushed"))?
     }
 
@@ -277,27 +277,27 @@ impl LogStorage {
     /// When the write failed; the log accepts no more writes then.
     pub async fn flushed(&self) -> io::Result<()> {
         let (flushed, wait) = oneshot::channel();
-        self.send(WriteJob::Flush(flushed))?;
+        self.send(WriteRequest::Flush(flushed))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before it was flushed"))?
     }
 
     /// Waits until the writer has failed or stopped, and returns the reason.
     pub async fn ended(&self) -> io::Error {
-        self.0.jobs.closed().await;
+        self.0.requests.closed().await;
         self.ended_error()
     }
 
     /// Flushes everything and stops.
     pub async fn shutdown(&self) {
         let (done, stopped) = oneshot::channel();
-        if self.0.jobs.send(WriteJob::Stop(done)).is_ok() {
+        if self.0.requests.send(WriteRequest::Stop(done)).is_ok() {
             // A writer that failed has nothing left to write.
             let _ = stopped.await;
         }
     }
 
-    fn send(&self, job: WriteJob) -> io::Result<()> {
-        self.0.jobs.send(job).map_err(|_| self.ended_error())
+    fn send(&self, request: WriteRequest) -> io::Result<()> {
+        self.0.requests.send(request).map_err(|_| self.ended_error())
     }
 
     #[cold]
@@ -367,7 +367,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let (flushed, wait) = oneshot::channel();
         self.0.shared.entries.lock().vote = Some(*vote);
-        self.send(WriteJob::Vote(*vote, flushed))?;
+        self.send(WriteRequest::Vote(*vote, flushed))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before a vote was flushed"))?
     }
 
@@ -391,19 +391,19 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         // openraft requires that entries are readable at once; `flushed` is called when they are
         // durable.
         self.0.shared.entries.lock().append(&new)?;
-        self.send(WriteJob::Append(new, WriteWaiter::Append(flushed)))
+        self.send(WriteRequest::Append(new, WriteWaiter::Append(flushed)))
     }
 
     /// Returns when the truncation is synced. openraft may install a snapshot next. openraft fails
     /// to start if the snapshot has a newer term and a lower index than the last entry of the log.
     async fn truncate_after(&mut self, kept: Option<LogId>) -> Result<(), io::Error> {
         self.0.shared.entries.lock().truncate_after(kept.map(|kept| kept.index));
-        self.send(WriteJob::Truncate(kept.map(|kept| kept.index)))?;
+        self.send(WriteRequest::Truncate(kept.map(|kept| kept.index)))?;
         self.flushed().await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         self.0.shared.entries.lock().purge(upto);
-        self.send(WriteJob::Purge(upto))
+        self.send(WriteRequest::Purge(upto))
     }
 }

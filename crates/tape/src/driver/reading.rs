@@ -324,7 +324,7 @@ impl Driver {
     fn leader_changed(&mut self, reason: Option<ClaimReason>) {
         let why = "another node claimed the leadership before the entry counted";
         self.pipeline.depose(&self.not_leader(), why);
-        self.hold = None;
+        self.write_pause = None;
         self.flush();
         let shared = &self.shared;
         let reason = if self.is_ready { reason } else { None };

@@ -50,19 +50,19 @@ impl Driver {
 
     /// Sends all writes that are due, or a check of the end. True if there were any.
     pub(super) fn start_writes(&mut self, now: Duration) -> bool {
-        self.hold.take_if(|(until, _)| *until <= now);
+        self.write_pause.take_if(|(until, _)| *until <= now);
         if !self.reader.is_attached() {
             self.claim = None;
             return false;
         }
         self.start_claim();
-        if let Some((_, reply)) = &mut self.hold
+        if let Some((_, reply)) = &mut self.write_pause
             && let Some(reply) = reply.take_if(|_| !self.pipeline.has_slots())
         {
             // The caller may have been dropped.
             let _ = reply.send(self.chain.place());
         }
-        let may_build = self.leads() && self.hold.is_none() && self.has_room();
+        let may_build = self.leads() && self.write_pause.is_none() && self.has_room();
         let has_started_check = may_build && self.start_end_check();
         // Reads that arrive during a check wait for the next one, and get no barrier.
         let may_build = may_build && (self.end_check.is_none() || self.pipeline.has_entries());

@@ -25,14 +25,14 @@ pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), 
     let to = to.ok_or_else(|| format!("{} does not know {name}", shared.name()))?;
     let term = shared.view().cursor.term;
     let within = attempt_time(shared);
-    let hold = |until| {
+    let pause_writes = |until| {
         let (reply, place) = oneshot::channel();
         // A driver that has stopped drops the reply.
-        let _ = shared.commands.send(DriverMessage::Hold(until, reply));
+        let _ = shared.commands.send(DriverMessage::PauseWrites(until, reply));
         place
     };
     let pass = async {
-        let place = hold(shared.host.now() + within).await;
+        let place = pause_writes(shared.host.now() + within).await;
         let place = place.map_err(|_| format!("{} is not the leader", shared.name()))?;
         let request = wire::encode(&ClaimRequest { term, place });
         let claimed = calls::call(shared, &to, Topic::Claim, request, within).await;
@@ -42,7 +42,7 @@ pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), 
     };
     let passed = timeout(&*shared.host, within, pass).await;
     let passed = passed.unwrap_or_else(|_| Err(format!("{name} did not take over in {within:?}")));
-    passed.inspect_err(|_| drop(hold(Duration::ZERO)))
+    passed.inspect_err(|_| drop(pause_writes(Duration::ZERO)))
 }
 
 /// Claims the leadership at the leader's request.

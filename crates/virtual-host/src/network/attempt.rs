@@ -90,7 +90,7 @@ impl NetworkState {
         let from = attempt.from;
         let to = attempt.to;
         match attempt.step {
-            Step::Requested if !self.is_open(from.0, to.0) => self.hold_attempt(number),
+            Step::Requested if !self.is_open(from.0, to.0) => self.hold_back_attempt(number),
             Step::Requested => {
                 let listening = self.machines[to.0].listeners.get(&to.1);
                 if listening.is_some_and(|listener| listener.backlog.len() >= BACKLOG_MAX) {
@@ -101,7 +101,7 @@ impl NetworkState {
                 let latency = self.paths.draw_latency(to.0, from.0);
                 self.schedule_in(latency, NetworkEvent::Attempt(number));
             }
-            Step::Answered(_) if !self.is_open(to.0, from.0) => self.hold_attempt(number),
+            Step::Answered(_) if !self.is_open(to.0, from.0) => self.hold_back_attempt(number),
             Step::Answered(listener) => {
                 let done = match listener {
                     Some(listener) => Ok(self.connected(from, to, listener)),
@@ -122,7 +122,7 @@ impl NetworkState {
         }
     }
 
-    fn hold_attempt(&mut self, number: u64) {
+    fn hold_back_attempt(&mut self, number: u64) {
         self.counts.held_back += 1;
         self.set_step(number, Step::HeldBack);
     }

@@ -8,8 +8,8 @@ impl NetworkState {
     /// Closes one end for its process. Written data is still delivered.
     pub(super) fn close(&mut self, socket: Socket) {
         let Socket { connection, side } = socket;
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        let end = it.end_mut(side);
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        let end = open.end_mut(side);
         let was = end.state;
         if !matches!(was, EndState::Open | EndState::Reset { .. }) {
             return;
@@ -28,8 +28,8 @@ impl NetworkState {
     /// Closes an end that was not accepted.
     fn close_unaccepted(&mut self, connection: u64) {
         let side = Side::Listener;
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        if it.end(side).state == EndState::Open {
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        if open.end(side).state == EndState::Open {
             self.send_reset(connection, side);
         }
         self.close(Socket { connection, side });
@@ -72,9 +72,9 @@ impl NetworkState {
     }
 
     pub(super) fn forget_if_over(&mut self, connection: u64) {
-        let Some(it) = self.connections.get(&connection) else { return };
-        if it.is_over() {
-            let caller = it.end(Side::Caller);
+        let Some(open) = self.connections.get(&connection) else { return };
+        if open.is_over() {
+            let caller = open.end(Side::Caller);
             self.machines[caller.machine].release_port(caller.port);
             self.connections.remove(&connection);
         }

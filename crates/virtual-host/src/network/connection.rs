@@ -72,7 +72,7 @@ pub(super) struct Pipe {
     /// In flight, in order.
     pub(super) segments: VecDeque<Segment>,
     /// The first segment was blocked, and the others wait for its retransmission.
-    pub(super) is_held: bool,
+    pub(super) is_held_back: bool,
     /// A delivery event is scheduled.
     pub(super) is_scheduled: bool,
     pub(super) sent_fin: bool,

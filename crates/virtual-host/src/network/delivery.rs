@@ -14,20 +14,20 @@ pub(super) const NO_ROOM_WAIT: Duration = Duration::from_secs(1);
 impl NetworkState {
     /// Delivers the segments of `side` that are due, or holds them if the direction is blocked.
     pub(super) fn deliver(&mut self, connection: u64, side: Side, now: Instant) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        it.pipe(side).is_scheduled = false;
-        let (from, to) = it.direction(side);
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        open.pipe(side).is_scheduled = false;
+        let (from, to) = open.direction(side);
         loop {
             let is_open = self.is_open(from, to);
-            let Some(it) = self.connections.get_mut(&connection) else { return };
-            let pipe = it.pipe(side);
+            let Some(open) = self.connections.get_mut(&connection) else { return };
+            let pipe = open.pipe(side);
             let Some(due) = pipe.segments.front().map(|first| first.due) else { return };
             if due > now {
                 pipe.is_scheduled = true;
                 return self.schedule(due, NetworkEvent::Deliver(connection, side));
             }
             if !is_open {
-                return self.hold(connection, side);
+                return self.hold_back(connection, side);
             }
             let segment = pipe.segments.pop_front().map(|first| first.what);
             let later = segment.and_then(|what| self.arrive(connection, side, what));
@@ -41,22 +41,22 @@ impl NetworkState {
     }
 
     /// Holds back all segments of `side`.
-    fn hold(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        it.pipe(side).is_held = true;
-        self.counts.held_back += it.pipe(side).segments.len() as u64;
-        if it.end(side).state == EndState::PoweredOff {
-            self.drop_held(connection, side);
+    fn hold_back(&mut self, connection: u64, side: Side) {
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        open.pipe(side).is_held_back = true;
+        self.counts.held_back += open.pipe(side).segments.len() as u64;
+        if open.end(side).state == EndState::PoweredOff {
+            self.drop_held_back(connection, side);
         }
     }
 
     /// Drops the held segments of a machine that has lost power, because nothing retransmits them. Only a
     /// reset is repeated, whenever the other end tries again.
-    pub(super) fn drop_held(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
+    pub(super) fn drop_held_back(&mut self, connection: u64, side: Side) {
+        let Some(open) = self.connections.get_mut(&connection) else { return };
         let is_reset = |segment: &Segment| matches!(segment.what, Payload::Reset);
-        it.pipe(side).segments.retain(is_reset);
-        let other = it.end_mut(side.other());
+        open.pipe(side).segments.retain(is_reset);
+        let other = open.end_mut(side.other());
         if other.state == EndState::Accepting {
             other.state = EndState::Closed;
         }
@@ -65,9 +65,9 @@ impl NetworkState {
 
     /// Delivers a segment of `side` to the other end. Returns it if the backlog is full.
     fn arrive(&mut self, connection: u64, side: Side, what: Payload) -> Option<Payload> {
-        let it = self.connections.get_mut(&connection)?;
+        let open = self.connections.get_mut(&connection)?;
         let other = side.other();
-        let end = it.end_mut(other);
+        let end = open.end_mut(other);
         match (what, end.state) {
             (Payload::Established { listener }, _) => {
                 return self.establish(connection, other, listener);
@@ -95,8 +95,8 @@ impl NetworkState {
 
     /// Adds the connection to the backlog of the listener. Returns the segment if the backlog is full.
     fn establish(&mut self, connection: u64, side: Side, listener: u64) -> Option<Payload> {
-        let it = self.connections.get_mut(&connection)?;
-        let end = it.end_mut(side);
+        let open = self.connections.get_mut(&connection)?;
+        let end = open.end_mut(side);
         let listening = self.machines[end.machine].listeners.get_mut(&end.port);
         match listening.filter(|listening| listening.id == listener) {
             // The process has ended in the meantime.
@@ -118,9 +118,9 @@ impl NetworkState {
     }
 
     pub(super) fn receive_reset(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        it.pipe(side).segments.clear();
-        let end = it.end_mut(side);
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        open.pipe(side).segments.clear();
+        let end = open.end_mut(side);
         match end.state {
             EndState::Open => {
                 end.state = EndState::Reset { after_eof: end.eof };
@@ -136,18 +136,18 @@ impl NetworkState {
 
     /// Delivers an acknowledgement to the writer `side`.
     pub(super) fn receive_ack(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get(&connection) else { return };
-        let (writer, reader) = it.direction(side);
+        let Some(open) = self.connections.get(&connection) else { return };
+        let (writer, reader) = open.direction(side);
         let is_open = self.is_open(reader, writer);
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        let Ack::InFlight(bytes) = it.pipe(side).ack else { return };
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        let Ack::InFlight(bytes) = open.pipe(side).ack else { return };
         if !is_open {
-            it.pipe(side).ack = Ack::HeldBack(bytes);
+            open.pipe(side).ack = Ack::HeldBack(bytes);
             return;
         }
-        it.pipe(side).ack = Ack::None;
-        it.pipe(side).unacked_bytes -= bytes;
-        self.wakes.extend(it.end_mut(side).writer.take());
+        open.pipe(side).ack = Ack::None;
+        open.pipe(side).unacked_bytes -= bytes;
+        self.wakes.extend(open.end_mut(side).writer.take());
         self.send_ack(connection, side);
     }
 
@@ -169,10 +169,10 @@ impl NetworkState {
     }
 
     fn release_pipe(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        let (from, to) = it.direction(side);
-        let pipe = it.pipe(side);
-        if !std::mem::take(&mut pipe.is_held) || pipe.segments.is_empty() {
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        let (from, to) = open.direction(side);
+        let pipe = open.pipe(side);
+        if !std::mem::take(&mut pipe.is_held_back) || pipe.segments.is_empty() {
             return;
         }
         let due = Instant::now() + self.paths.draw_retransmission(from, to);
@@ -184,10 +184,10 @@ impl NetworkState {
     }
 
     fn release_ack(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        let (writer, reader) = it.direction(side);
-        if let Ack::HeldBack(bytes) = it.pipe(side).ack {
-            it.pipe(side).ack = Ack::InFlight(bytes);
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        let (writer, reader) = open.direction(side);
+        if let Ack::HeldBack(bytes) = open.pipe(side).ack {
+            open.pipe(side).ack = Ack::InFlight(bytes);
             let delay = self.paths.draw_retransmission(reader, writer);
             self.schedule_in(delay, NetworkEvent::Ack(connection, side));
         }

@@ -67,10 +67,10 @@ impl AcceptCall<'_> {
             listening.waiting.insert(self.number, cx.waker().clone());
             return Poll::Pending;
         };
-        let Some(it) = net.connections.get(&connection) else {
+        let Some(open) = net.connections.get(&connection) else {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         };
-        let caller = it.end(Side::Caller);
+        let caller = open.end(Side::Caller);
         let peer = net.machines[caller.machine].address(caller.port);
         Poll::Ready(Ok((Socket { connection, side: Side::Listener }, peer)))
     }

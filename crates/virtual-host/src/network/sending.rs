@@ -30,14 +30,14 @@ impl NetworkState {
     ) -> Poll<io::Result<()>> {
         let state = self.state(socket)?;
         let Socket { connection, side } = socket;
-        let it = self.connections.get_mut(&connection).ok_or_else(ended)?;
-        let end = it.end_mut(side);
+        let open = self.connections.get_mut(&connection).ok_or_else(ended)?;
+        let end = open.end_mut(side);
         if !end.received.is_empty() || buffer.remaining() == 0 {
             let (front, _) = end.received.as_slices();
             let read = front.len().min(buffer.remaining());
             buffer.put_slice(&front[..read]);
             end.received.drain(..read);
-            it.pipe(side.other()).read_bytes += read;
+            open.pipe(side.other()).read_bytes += read;
             self.send_ack(connection, side.other());
             return Poll::Ready(Ok(()));
         }
@@ -60,23 +60,23 @@ impl NetworkState {
     ) -> Poll<io::Result<usize>> {
         let state = self.state(socket)?;
         let Socket { connection, side } = socket;
-        let it = self.connections.get_mut(&connection).ok_or_else(ended)?;
+        let open = self.connections.get_mut(&connection).ok_or_else(ended)?;
         match state {
             EndState::Reset { after_eof: false } => {
                 return Poll::Ready(Err(ConnectionReset.into()));
             }
             EndState::Reset { after_eof: true } => return Poll::Ready(Err(BrokenPipe.into())),
-            _ if it.pipe(side).sent_fin => return Poll::Ready(Err(BrokenPipe.into())),
+            _ if open.pipe(side).sent_fin => return Poll::Ready(Err(BrokenPipe.into())),
             _ => {}
         }
-        let room = WINDOW_BYTES - it.pipe(side).unacked_bytes;
+        let room = WINDOW_BYTES - open.pipe(side).unacked_bytes;
         let fits = data.len().min(room);
         if fits == 0 && !data.is_empty() {
-            it.end_mut(side).writer = Some(cx.waker().clone());
+            open.end_mut(side).writer = Some(cx.waker().clone());
             self.counts.waits += 1;
             return Poll::Pending;
         }
-        it.pipe(side).unacked_bytes += fits;
+        open.pipe(side).unacked_bytes += fits;
         for chunk in data[..fits].chunks(CHUNK_BYTES) {
             self.send_data(connection, side, chunk);
         }
@@ -113,30 +113,30 @@ impl NetworkState {
     }
 
     pub(super) fn send_fin(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        if !std::mem::replace(&mut it.pipe(side).sent_fin, true) {
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        if !std::mem::replace(&mut open.pipe(side).sent_fin, true) {
             self.send(connection, side, Payload::Fin);
         }
     }
 
     pub(super) fn send_reset(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        if !std::mem::replace(&mut it.pipe(side).sent_reset, true) {
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        if !std::mem::replace(&mut open.pipe(side).sent_reset, true) {
             self.send(connection, side, Payload::Reset);
         }
     }
 
     pub(super) fn send(&mut self, connection: u64, side: Side, what: Payload) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        let (from, to) = it.direction(side);
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        let (from, to) = open.direction(side);
         let now = Instant::now();
         let mut due = now + self.paths.draw_latency(from, to);
-        let pipe = it.pipe(side);
+        let pipe = open.pipe(side);
         if let Some(last) = pipe.segments.back() {
             due = due.max(last.due);
         }
         pipe.segments.push_back(Segment { sent: now, due, what });
-        if pipe.is_held {
+        if pipe.is_held_back {
             self.counts.held_back += 1;
         } else if !std::mem::replace(&mut pipe.is_scheduled, true) {
             self.schedule(due, NetworkEvent::Deliver(connection, side));
@@ -145,9 +145,9 @@ impl NetworkState {
 
     /// Acknowledges the bytes read from the writer `side`, once they reach `ACK_BYTES`.
     pub(super) fn send_ack(&mut self, connection: u64, side: Side) {
-        let Some(it) = self.connections.get_mut(&connection) else { return };
-        let (writer, reader) = it.direction(side);
-        let pipe = it.pipe(side);
+        let Some(open) = self.connections.get_mut(&connection) else { return };
+        let (writer, reader) = open.direction(side);
+        let pipe = open.pipe(side);
         if pipe.ack == Ack::None && pipe.read_bytes >= ACK_BYTES {
             pipe.ack = Ack::InFlight(std::mem::take(&mut pipe.read_bytes));
             let latency = self.paths.draw_latency(reader, writer);

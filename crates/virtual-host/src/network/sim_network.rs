@@ -164,12 +164,12 @@ impl SimNetwork {
     pub fn move_machine(&self, name: &str) {
         let machine = self.machine(name);
         self.with(|net| {
-            let it = &mut net.machines[machine];
-            assert!(!it.is_up, "only a machine without power can move");
-            let former = it.ip;
-            let ip = net.addresses.exchange(it.ip);
-            it.former_ip = Some(former);
-            it.ip = ip;
+            let moved = &mut net.machines[machine];
+            assert!(!moved.is_up, "only a machine without power can move");
+            let former = moved.ip;
+            let ip = net.addresses.exchange(moved.ip);
+            moved.former_ip = Some(former);
+            moved.ip = ip;
             net.counts.moves += 1;
             net.note(format_args!("{name} moves from {former} to {ip}"));
         });

@@ -53,14 +53,14 @@ pub(crate) type SegmentPin = Arc<()>;
 struct SharedPin(Arc<Mutex<Weak<()>>>);
 
 impl SharedPin {
-    fn hold(&self) -> Arc<()> {
+    fn acquire(&self) -> Arc<()> {
         let mut shared = self.0.lock();
         let pin = shared.upgrade().unwrap_or_default();
         *shared = Arc::downgrade(&pin);
         pin
     }
 
-    fn is_held(&self) -> bool {
+    fn is_in_use(&self) -> bool {
         self.0.lock().strong_count() > 0
     }
 }
@@ -285,7 +285,7 @@ impl CheckpointStore {
         tables.extend(durable.index.tables());
         let pinned = self.pinned.lock();
         tables.extend(pinned.iter().map(|table| table.name));
-        if !self.table_pin.is_held() {
+        if !self.table_pin.is_in_use() {
             durable.index.remove_others(&tables)?;
         }
         drop(pinned);
@@ -295,7 +295,7 @@ impl CheckpointStore {
     /// Removes the generations of segments that neither `archive` nor a checkpoint has, unless they are pinned.
     fn remove_former_generations(&self, archive: &Archive) -> io::Result<()> {
         let mut former = archive.other_generations()?;
-        if former.is_empty() || self.segment_pin.is_held() {
+        if former.is_empty() || self.segment_pin.is_in_use() {
             return Ok(());
         }
         for path in self.newest_first()? {
@@ -310,7 +310,7 @@ impl CheckpointStore {
     }
 
     pub(crate) fn pin_segments(&self) -> SegmentPin {
-        self.segment_pin.hold()
+        self.segment_pin.acquire()
     }
 
     /// Calls `replace` if no [`SegmentPin`] exists. None is taken before it returns.
@@ -321,7 +321,7 @@ impl CheckpointStore {
 
     /// Keeps all tables until the result is dropped.
     pub(crate) fn pin_all_tables(&self) -> Arc<()> {
-        self.table_pin.hold()
+        self.table_pin.acquire()
     }
 
     /// Adds `tables` to the pinned tables, and unpins all that are not `wanted` or no longer exist. Returns the pinned

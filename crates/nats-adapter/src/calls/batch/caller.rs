@@ -133,7 +133,8 @@ impl Batcher {
         self.departure.announce(Some(host));
         let batched = receiver.await.unwrap_or(Batched::Lost("the batch was dropped"));
         // A release of the callee has changed its handler.
-        if matches!(&batched, Batched::Answered(it) if it.headers.get(header::EXTERNAL).is_some()) {
+        if matches!(&batched, Batched::Answered(response) if response.headers.get(header::EXTERNAL).is_some())
+        {
             self.calls.lock().routes.remove(subject);
         }
         batched
@@ -172,8 +173,8 @@ impl Batcher {
             let mut calls = self.calls.lock();
             for part in parts {
                 match calls.waiting.entry(part.number) {
-                    Entry::Occupied(mut it) if is_sent => it.get_mut().batch = Some(batch),
-                    Entry::Occupied(it) => it.remove().end(Batched::Declined),
+                    Entry::Occupied(mut entry) if is_sent => entry.get_mut().batch = Some(batch),
+                    Entry::Occupied(entry) => entry.remove().end(Batched::Declined),
                     Entry::Vacant(_) => {}
                 }
             }
@@ -249,9 +250,9 @@ impl Calls {
 
     /// The call with this number, if it was sent to the callee of `inbox`.
     fn take_answered(&mut self, number: u64, inbox: &str) -> Option<Waiting> {
-        let is_its = |call: &Waiting| call.batch.is_some() && call.route.inbox == inbox;
+        let is_of_inbox = |call: &Waiting| call.batch.is_some() && call.route.inbox == inbox;
         match self.waiting.entry(number) {
-            Entry::Occupied(it) if is_its(it.get()) => Some(it.remove()),
+            Entry::Occupied(entry) if is_of_inbox(entry.get()) => Some(entry.remove()),
             _ => None,
         }
     }

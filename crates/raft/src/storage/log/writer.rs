@@ -1,4 +1,4 @@
-//! The task that writes and syncs the log. It takes [`WriteJob`]s in order, and answers each once it is durable. While
+//! The task that writes and syncs the log. It takes [`WriteRequest`]s in order, and answers each once it is durable. While
 //! the disk is full it repeats the write. [`roll`] creates and removes segments, and [`recycle`] reuses them.
 
 mod recycle;
@@ -27,8 +27,8 @@ use super::zeros::ZerosAhead;
 use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};
 use crate::{LogId, TypeConfig, Vote};
 
-/// The maximum number of jobs in one write.
-const JOBS_MAX: usize = 1024;
+/// The maximum number of requests in one write.
+const REQUESTS_MAX: usize = 1024;
 
 /// After this idle time the synced position is written to the file. Under load, each batch records
 /// the synced position of the previous batches.
@@ -42,13 +42,13 @@ const REMOVAL_RETRY: Duration = Duration::from_secs(10);
 const FILE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A write, in the order of the queue.
-pub(super) enum WriteJob {
+pub(super) enum WriteRequest {
     Append(Vec<EntryOf<TypeConfig>>, WriteWaiter),
     Vote(Vote, oneshot::Sender<io::Result<()>>),
     /// Keeps the entries up to this index.
     Truncate(Option<u64>),
     Purge(LogId),
-    /// Answered once all earlier jobs are durable.
+    /// Answered once all earlier requests are durable.
     Flush(oneshot::Sender<io::Result<()>>),
     Stop(oneshot::Sender<()>),
 }
@@ -76,7 +76,7 @@ pub(super) async fn run_with_task(
 ) {
     match select(writer, task).await {
         Either::Left(_) => {}
-        // The task first, so that the writer finds its jobs in the same poll.
+        // The task first, so that the writer finds its requests in the same poll.
         Either::Right((Ok(task), writer)) => _ = join(task, writer).await,
         Either::Right((Err(_), writer)) => writer.await,
     }
@@ -116,14 +116,14 @@ impl LogWriter {
     pub(super) async fn run(
         mut self,
         shared: Arc<LogShared>,
-        mut queue: mpsc::UnboundedReceiver<WriteJob>,
+        mut queue: mpsc::UnboundedReceiver<WriteRequest>,
     ) {
         // A power cut may have undone their removal.
         self.remove_purged(&shared);
         if let Err(error) = self.prepare_next(&shared).await {
             return fail(&error, &shared, &mut queue);
         }
-        let mut jobs = Vec::new();
+        let mut requests = Vec::new();
         let mut needs_mark = false;
         loop {
             let has_old_files = shared.removal_error.lock().is_some();
@@ -144,14 +144,14 @@ impl LogWriter {
             shared.set_busy_since(None);
             let taken = tokio::select! {
                 biased;
-                taken = queue.recv_many(&mut jobs, JOBS_MAX) => Some(taken),
+                taken = queue.recv_many(&mut requests, REQUESTS_MAX) => Some(taken),
                 () = idle => None,
             };
             shared.set_busy_since(Some(self.host.now()));
             match taken {
                 Some(0) => return,
                 Some(_) => {
-                    let stopped = match self.process(&mut jobs, &shared).await {
+                    let stopped = match self.process(&mut requests, &shared).await {
                         Ok(stopped) => stopped,
                         Err(error) => return fail(&error, &shared, &mut queue),
                     };
@@ -220,7 +220,7 @@ impl LogWriter {
     }
 
     /// Syncs the collected records. They were accepted, so they wait if the disk is full, and later
-    /// jobs wait behind them.
+    /// requests wait behind them.
     ///
     /// The segment has reserved space, but copy-on-write files and quotas may need more.
     async fn commit(&mut self, shared: &LogShared) -> Result<(), SegmentError> {
@@ -253,14 +253,14 @@ impl LogWriter {
         self.segment.sync().await
     }
 
-    /// Writes the jobs, syncs once, and answers the callers.
+    /// Writes the requests, syncs once, and answers the callers.
     async fn process(
         &mut self,
-        jobs: &mut Vec<WriteJob>,
+        requests: &mut Vec<WriteRequest>,
         shared: &LogShared,
     ) -> Result<Option<oneshot::Sender<()>>, SegmentError> {
         let mut waiters = Vec::new();
-        let done = self.write(jobs, &mut waiters, shared).await;
+        let done = self.write(requests, &mut waiters, shared).await;
         for waiter in waiters {
             let result = done.as_ref().map(|_| ());
             waiter.answer(result.map_err(|error| io::Error::other(error.to_string())));
@@ -270,19 +270,19 @@ impl LogWriter {
 
     async fn write(
         &mut self,
-        jobs: &mut Vec<WriteJob>,
+        requests: &mut Vec<WriteRequest>,
         waiters: &mut Vec<WriteWaiter>,
         shared: &LogShared,
     ) -> Result<Option<oneshot::Sender<()>>, SegmentError> {
         if Failpoint::VoteAroundAppends.is_active() {
-            self.write_votes_first(jobs).await?;
+            self.write_votes_first(requests).await?;
         }
         let mut locations = Vec::new();
         let mut purged = false;
         let mut stopped = None;
-        for job in jobs.drain(..) {
-            match job {
-                WriteJob::Append(entries, waiter) => {
+        for request in requests.drain(..) {
+            match request {
+                WriteRequest::Append(entries, waiter) => {
                     waiters.push(waiter);
                     self.note_committed(shared);
                     for entry in &entries {
@@ -293,7 +293,7 @@ impl LogWriter {
                         locations.push((entry.log_id, EntryLocation { segment: self.number, at }));
                     }
                 }
-                WriteJob::Vote(vote, flushed) => {
+                WriteRequest::Vote(vote, flushed) => {
                     waiters.push(WriteWaiter::Other(flushed));
                     if Failpoint::VoteNotPersisted.is_active() {
                         continue;
@@ -301,19 +301,19 @@ impl LogWriter {
                     self.state.vote = Some(vote);
                     self.push(VOTE, 0, &[&encode_vote(&vote)], shared).await?;
                 }
-                WriteJob::Truncate(kept) => {
+                WriteRequest::Truncate(kept) => {
                     let end = kept.map_or(0, |kept| kept + 1);
                     self.push(TRUNCATE, end, &[], shared).await?;
                 }
-                WriteJob::Purge(upto) => {
+                WriteRequest::Purge(upto) => {
                     self.state.purged = self.state.purged.max(Some(upto));
                     self.state.oldest = Some(self.oldest_above(upto));
                     let bounds = encode_bounds(&shared.entries.lock().purged_bounds);
                     self.push(STATE, 0, &[&encode_state(&self.state), &bounds], shared).await?;
                     purged = true;
                 }
-                WriteJob::Flush(flushed) => waiters.push(WriteWaiter::Other(flushed)),
-                WriteJob::Stop(sender) => stopped = Some(sender),
+                WriteRequest::Flush(flushed) => waiters.push(WriteWaiter::Other(flushed)),
+                WriteRequest::Stop(sender) => stopped = Some(sender),
             }
         }
         if Failpoint::AckBeforeSync.is_active() {
@@ -333,9 +333,12 @@ impl LogWriter {
     }
 
     /// [`Failpoint::VoteAroundAppends`]: writes and answers votes before earlier entries.
-    async fn write_votes_first(&mut self, jobs: &mut [WriteJob]) -> Result<(), SegmentError> {
-        for job in jobs {
-            let WriteJob::Vote(vote, flushed) = job else { continue };
+    async fn write_votes_first(
+        &mut self,
+        requests: &mut [WriteRequest],
+    ) -> Result<(), SegmentError> {
+        for request in requests {
+            let WriteRequest::Vote(vote, flushed) = request else { continue };
             self.state.vote = Some(*vote);
             self.segment.push(VOTE, 0, &[&encode_vote(vote)]);
             self.segment.write()?;
@@ -381,18 +384,22 @@ impl LogWriter {
 }
 
 /// Stops the log after a write error: it is unknown which of the last writes are durable.
-fn fail(error: &SegmentError, shared: &LogShared, queue: &mut mpsc::UnboundedReceiver<WriteJob>) {
+fn fail(
+    error: &SegmentError,
+    shared: &LogShared,
+    queue: &mut mpsc::UnboundedReceiver<WriteRequest>,
+) {
     tracing::error!(%error, "the log has failed: the last writes may not be durable");
     _ = shared.failure.set(error.to_string());
     queue.close();
-    while let Ok(job) = queue.try_recv() {
+    while let Ok(request) = queue.try_recv() {
         let error = io::Error::other(error.to_string());
-        match job {
-            WriteJob::Append(_, waiter) => waiter.answer(Err(error)),
-            WriteJob::Vote(_, flushed) | WriteJob::Flush(flushed) => {
+        match request {
+            WriteRequest::Append(_, waiter) => waiter.answer(Err(error)),
+            WriteRequest::Vote(_, flushed) | WriteRequest::Flush(flushed) => {
                 WriteWaiter::Other(flushed).answer(Err(error));
             }
-            WriteJob::Truncate(_) | WriteJob::Purge(_) | WriteJob::Stop(_) => {}
+            WriteRequest::Truncate(_) | WriteRequest::Purge(_) | WriteRequest::Stop(_) => {}
         }
     }
 }

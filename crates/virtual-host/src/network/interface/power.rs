@@ -70,22 +70,22 @@ impl NetworkInterface {
 
 /// Stops the machine, without notifying its peers.
 fn power_off(net: &mut NetworkState, machine: MachineId) {
-    let it = &mut net.machines[machine];
-    it.generation += 1;
-    it.is_up = false;
-    for listening in std::mem::take(&mut it.listeners).into_values() {
+    let stopped = &mut net.machines[machine];
+    stopped.generation += 1;
+    stopped.is_up = false;
+    for listening in std::mem::take(&mut stopped.listeners).into_values() {
         net.wakes.extend(listening.waiting.into_values());
     }
     net.drop_attempts(machine);
     for socket in net.sockets_of(machine) {
-        let Some(it) = net.connections.get_mut(&socket.connection) else { continue };
-        let end = it.end_mut(socket.side);
+        let Some(open) = net.connections.get_mut(&socket.connection) else { continue };
+        let end = open.end_mut(socket.side);
         end.state = EndState::PoweredOff;
         end.received.clear();
         end.wake_all(&mut net.wakes);
         // Segments in flight arrive, but held ones are not retransmitted.
-        if it.pipe(socket.side).is_held {
-            net.drop_held(socket.connection, socket.side);
+        if open.pipe(socket.side).is_held_back {
+            net.drop_held_back(socket.connection, socket.side);
         }
         net.forget_if_over(socket.connection);
     }

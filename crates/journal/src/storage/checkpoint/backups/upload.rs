@@ -202,7 +202,9 @@ impl<'a> Upload<'a> {
         tail: &TailState,
     ) -> Option<(Vec<StoredPiece>, Vec<u8>)> {
         let (before, stored) = self.base.values().find_map(|(piece, stored)| match piece {
-            Piece::Tail(it) if it.first == tail.first && it.end < tail.end => Some((it, stored)),
+            Piece::Tail(former) if former.first == tail.first && former.end < tail.end => {
+                Some((former, stored))
+            }
             _ => None,
         })?;
         // Equal records imply equal headers. So any file with the next records at that place continues the stored one.

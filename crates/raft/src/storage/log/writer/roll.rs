@@ -39,7 +39,7 @@ impl LogWriter {
     }
 
     /// Creates the next segment. Its first records are already accepted, so this waits until there
-    /// is space, and later jobs wait behind it.
+    /// is space, and later requests wait behind it.
     async fn create_when_possible(
         &self,
         len: usize,
