@@ -28,7 +28,6 @@ pub(crate) mod lost_entries;
 pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod options;
-pub(crate) mod progress;
 pub(crate) mod quorum;
 pub(crate) mod read_index;
 pub(crate) mod records;

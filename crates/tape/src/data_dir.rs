@@ -2,30 +2,32 @@
 //! what it knows of records that the store has lost.
 
 mod applied_point;
-mod identity;
 mod inspection;
-pub(crate) mod lost_entries;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_host::{Files, Host};
 use catga_journal::segment::{FileKind, SegmentError, read_whole, write_whole};
-use catga_journal::{Backups, DiskOptions, LockedFiles, LogIndex, WholeBackup};
-use catga_vocabulary::{Fault, FaultCode};
+use catga_journal::{Backups, Delivered, DiskOptions, LockedFiles, LogIndex, WholeBackup};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
+use prost::Message;
 
 use self::applied_point::{AfterAppliedPoint, AppliedPoint};
-pub(crate) use self::identity::Identity;
 pub use self::inspection::Inspection;
 use crate::format::bookmark::Bookmark;
+use crate::format::genesis::{Genesis, IndexMessage};
 use crate::{Options, faults};
 
 /// The version of the files that this crate writes into a data directory.
 const LAYOUT: u64 = 1;
 
 const BOOKMARK: &str = ".bookmark";
+
 const VIEW: &str = ".view";
+
 const CURSOR: &str = ".cursor";
 
 /// The number of bookmarks to keep: enough for both checkpoints and some failed attempts.
@@ -34,6 +36,12 @@ const BOOKMARKS_KEPT: usize = 8;
 /// The subdirectories, and the extension of the data in each.
 const PARTS: [(&str, &str); 4] =
     [("journal", ".checkpoint"), ("bookmarks", BOOKMARK), ("views", VIEW), ("subscribers", CURSOR)];
+
+/// A Raft node's identity file has the same name and another kind, so neither type of node mistakes the other's
+/// directory for a new one.
+const IDENTITY: &str = "identity";
+
+const LOST_ENTRIES: &str = "lost-entries";
 
 /// The directory of one node, used by this process alone.
 ///
@@ -54,6 +62,47 @@ pub struct DataDir {
     applied: Arc<AppliedPoint>,
     /// None for a new directory.
     pub(crate) identity: Option<Identity>,
+}
+
+/// The node that a data directory belongs to.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Identity {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    application: String,
+    #[prost(fixed64, tag = "3")]
+    pub(crate) incarnation: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) segment_bytes: u64,
+    /// True until a restore into the directory is complete.
+    #[prost(bool, tag = "5")]
+    is_restoring: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct LostEntries {
+    #[prost(message, repeated, tag = "1")]
+    entries: Vec<LostEntry>,
+    /// The first lost place, if the node has applied lost entries that are not among `entries`; else 0.
+    #[prost(uint64, tag = "2")]
+    unlisted_from: u64,
+}
+
+/// What a node knows of the records that its store has lost.
+#[derive(Debug, Default)]
+pub(crate) struct Loss {
+    pub(crate) entries: Vec<Delivered>,
+    /// The first lost place, if `entries` lacks some: the node applied them before its last start, or too long ago.
+    pub(crate) unlisted_from: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct LostEntry {
+    #[prost(message, required, tag = "1")]
+    index: IndexMessage,
+    #[prost(bytes = "bytes", tag = "2")]
+    entry: Bytes,
 }
 
 impl DataDir {
@@ -252,6 +301,143 @@ impl DataDir {
             .map(|name| dir.join(name))
             .collect())
     }
+
+    /// The application and the node that `dir` belongs to; none if it has no identity. Changes
+    /// nothing.
+    ///
+    /// # Errors
+    /// When the identity cannot be read, or is that of a node with a Raft log.
+    pub fn owner(files: &dyn Files, dir: &Path) -> Result<Option<(String, NodeName)>, Fault> {
+        Ok(Identity::read(files, dir)?
+            .map(|identity| (identity.application, NodeName::new(identity.name))))
+    }
+
+    /// Binds the directory to the node of `options` and to the incarnation of `genesis`.
+    pub(crate) async fn save_identity(
+        &self,
+        options: &Options,
+        genesis: &Genesis,
+        is_restoring: bool,
+    ) -> Result<(), Fault> {
+        let identity = Identity {
+            name: options.replica.node.to_string(),
+            application: genesis.application.clone(),
+            incarnation: genesis.incarnation,
+            segment_bytes: genesis.segment_bytes,
+            is_restoring,
+        };
+        let path = self.dir.join(IDENTITY);
+        let payload = identity.encode_to_vec();
+        let written = write_whole(&*self.files, &path, FileKind::TapeIdentity, LAYOUT, &payload);
+        written.await.map_err(file_fault)
+    }
+
+    /// Reads the applied entries that the store lost. Empty unless the node in `dir` stopped for that reason. Changes
+    /// nothing.
+    ///
+    /// # Errors
+    /// When their file cannot be read.
+    pub fn lost_entries(files: &dyn Files, dir: &Path) -> Result<Vec<Delivered>, Fault> {
+        Ok(read_loss(files, dir)?.entries)
+    }
+
+    /// The first place that the store has lost, if [`lost_entries`](Self::lost_entries) lacks entries from there on.
+    ///
+    /// # Errors
+    /// When their file cannot be read.
+    pub fn unlisted_loss(files: &dyn Files, dir: &Path) -> Result<Option<u64>, Fault> {
+        Ok(read_loss(files, dir)?.unlisted_from)
+    }
+
+    /// Removes the note of an unlisted loss, once a start has found all applied entries in the store again.
+    pub(crate) fn forget_loss(&self) {
+        let is_note = |loss: Loss| loss.entries.is_empty() && loss.unlisted_from.is_some();
+        if read_loss(&*self.files, &self.dir).is_ok_and(is_note) {
+            // A note that stays only makes the export more careful.
+            let _ = self.files.remove(&self.dir.join(LOST_ENTRIES));
+        }
+    }
+
+    /// Fails if the node has stopped for lost entries. Its checkpoint contains them, and a cut may have removed the
+    /// records that differ.
+    pub(crate) fn check_no_lost_entries(&self) -> Result<(), Fault> {
+        if Self::lost_entries(&*self.files, &self.dir)?.is_empty() {
+            return Ok(());
+        }
+        let incarnation = self.identity.as_ref().map_or(0, |identity| identity.incarnation);
+        Err(faults::unreadable(format!(
+            "the store has lost records that this node has read, and {} has their entries. {}",
+            self.dir.join(LOST_ENTRIES).display(),
+            faults::ways_after_loss(incarnation)
+        )))
+    }
+
+    pub(crate) async fn save_lost_entries(&self, loss: &Loss) -> Result<(), Fault> {
+        let entry =
+            |lost: &Delivered| LostEntry { index: lost.index.into(), entry: lost.entry.clone() };
+        let entries = loss.entries.iter().map(entry).collect();
+        let payload =
+            LostEntries { entries, unlisted_from: loss.unlisted_from.unwrap_or(0) }.encode_to_vec();
+        let path = self.dir.join(LOST_ENTRIES);
+        let written = write_whole(&*self.files, &path, FileKind::LostEntries, LAYOUT, &payload);
+        written.await.map_err(file_fault)
+    }
+}
+
+impl Identity {
+    fn read(files: &dyn Files, dir: &Path) -> Result<Option<Self>, Fault> {
+        let path = dir.join(IDENTITY);
+        let shown = dir.display();
+        if let Ok(Some(_)) = read_whole(files, &path, FileKind::Identity) {
+            return Err(faults::unavailable(format!(
+                "the data directory {shown} belongs to a node with a Raft log, not to one whose journal is on \
+                 servers. To keep it on this disk, unset Journal__In. To move it, start the node that way with \
+                 BACKUP_DIR, run `backup`, stop all nodes, and run `restore BACKUP_DIR --to postgres` (or `--to nats`) \
+                 into a new data directory. To begin without this data, give the node an empty directory"
+            )));
+        }
+        let identity = match read_whole(files, &path, FileKind::TapeIdentity).map_err(file_fault)? {
+            None => return Ok(None),
+            Some((LAYOUT, payload)) => Self::decode(payload).map_err(|error| error.to_string()),
+            Some((layout, _)) => Err(format!(
+                "it has layout {layout}, and this build reads {LAYOUT}; run the build that wrote it"
+            )),
+        };
+        let unreadable = |why| faults::unreadable(format!("cannot read {}: {why}", path.display()));
+        identity.map(Some).map_err(unreadable)
+    }
+
+    fn check_complete(&self, dir: &Path) -> Result<(), Fault> {
+        if !self.is_restoring {
+            return Ok(());
+        }
+        Err(faults::unavailable(format!(
+            "a restore into {} was interrupted: run `restore` again, which replaces its files",
+            dir.display()
+        )))
+    }
+
+    fn check(&self, dir: &Path, options: &Options) -> Result<(), Fault> {
+        self.check_complete(dir)?;
+        let Self { name: owner, application: of, .. } = self;
+        let dir = dir.display();
+        let name = &options.replica.node;
+        let application = &options.application;
+        let why = if of != application {
+            format!(
+                "the data directory {dir} belongs to the application `{of}`, and this is \
+                 `{application}`: set Catga__App={of}. Only if this is another program, give it its own directory"
+            )
+        } else if owner != name.as_str() {
+            format!(
+                "the data directory {dir} belongs to node `{owner}`, and this is `{name}`: start the node as \
+                 `{owner}` (NODE_ID), or give `{name}` its own directory"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(faults::unavailable(why))
+    }
 }
 
 /// True if `error` shows neither a missing nor a corrupt file.
@@ -285,4 +471,19 @@ fn file_fault(error: SegmentError) -> Fault {
         _ => FaultCode::Unreadable,
     };
     Fault::new(code, error.to_string())
+}
+
+fn read_loss(files: &dyn Files, dir: &Path) -> Result<Loss, Fault> {
+    let path = dir.join(LOST_ENTRIES);
+    let found = read_whole(files, &path, FileKind::LostEntries).map_err(file_fault)?;
+    let Some((layout, payload)) = found else { return Ok(Loss::default()) };
+    let lost = if layout == LAYOUT { LostEntries::decode(payload).ok() } else { None };
+    let unknown = || faults::unreadable(format!("{} has an unknown format", path.display()));
+    let LostEntries { entries, unlisted_from } = lost.ok_or_else(unknown)?;
+    let entries =
+        entries.into_iter().map(|lost| Delivered { index: lost.index.into(), entry: lost.entry });
+    Ok(Loss {
+        entries: entries.collect(),
+        unlisted_from: (unlisted_from > 0).then_some(unlisted_from),
+    })
 }

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
 use crate::chain::Cursor;
-use crate::data_dir::lost_entries::Loss;
+use crate::data_dir::Loss;
 use crate::format::genesis::Genesis;
 use crate::messages::{ApplyMessage, DriverMessage};
 use crate::peers::members::Members;

@@ -2,7 +2,6 @@
 
 mod checkpoint_table;
 mod courier;
-mod dump;
 mod store;
 mod tape;
 
@@ -18,7 +17,6 @@ use parking_lot::MutexGuard;
 use tokio::sync::mpsc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-pub use self::dump::Dump;
 use crate::watched::Watched;
 use crate::{Address, Courier, Ends, InstanceId, Pointer, Store, StoreError, TapeProperties};
 
@@ -69,6 +67,15 @@ pub struct Counts {
     pub stored: u64,
     /// The writes whose place was not the next one.
     pub taken: u64,
+}
+
+/// All data of a [`Server`] at one moment, as a dump or a lagging standby has it.
+#[derive(Clone)]
+pub struct Dump {
+    pointer: Option<Pointer>,
+    tapes: BTreeMap<u64, Stored>,
+    objects: BTreeMap<u64, BTreeMap<String, Bytes>>,
+    newest: u64,
 }
 
 struct Inner {
@@ -285,6 +292,62 @@ impl Server {
         self.0.host.sleep(LATENCY).await;
         result
     }
+
+    /// Copies all data.
+    pub fn dump(&self) -> Dump {
+        let state = self.state();
+        Dump {
+            pointer: state.pointer.clone(),
+            tapes: state.tapes.clone(),
+            objects: state.objects.clone(),
+            newest: state.newest,
+        }
+    }
+
+    /// Restarts the server with the data of `dump`. All reads end.
+    pub fn restore(&self, dump: Dump) {
+        self.change(|state| {
+            state.pointer = dump.pointer;
+            state.tapes = dump.tapes;
+            state.objects = dump.objects;
+            state.newest = dump.newest;
+            state.restarts += 1;
+        });
+    }
+
+    /// While `corrupts` is true, the server changes a byte of each piece of a checkpoint that it stores.
+    pub fn corrupt_new_pieces(&self, corrupts: bool) {
+        self.state().corrupts_pieces = corrupts;
+    }
+
+    /// The names of the objects in the checkpoint table of the newest tape.
+    pub fn checkpoint_objects(&self) -> Vec<String> {
+        let mut state = self.state();
+        let newest = state.newest;
+        state.table(newest).keys().cloned().collect()
+    }
+
+    /// Lets the processes that start from now on [renew registrations](Courier::since_renewal), as those on PostgreSQL
+    /// do.
+    pub fn keep_registrations(&self) {
+        self.state().renewed_at.get_or_insert_default();
+    }
+
+    /// Renews the registration of `process` if it reaches the store. False once it no longer serves.
+    fn renew(&self, process: &Address) -> bool {
+        let now = self.0.host.now();
+        let mut state = self.state();
+        let reaches_store = state.check_reach(&process.name).is_ok();
+        if reaches_store && let Some(renewed_at) = &mut state.renewed_at {
+            renewed_at.insert(process.clone(), now);
+        }
+        state.processes.contains_key(process)
+    }
+
+    /// Lets the tapes [confirm their ends](crate::Tape::confirm_end), as those in PostgreSQL do.
+    pub fn confirm_ends(&self) {
+        self.state().confirms_ends = true;
+    }
 }
 
 impl State {
@@ -324,6 +387,16 @@ impl State {
     fn newest_tape(&mut self) -> &mut Stored {
         self.tape(self.newest).expect("a node has created a tape")
     }
+
+    fn table(&mut self, incarnation: u64) -> &mut BTreeMap<String, Bytes> {
+        self.objects.entry(incarnation).or_default()
+    }
+
+    fn connects(&self, one: &NodeName, other: &NodeName) -> bool {
+        !self.without_peers.contains(one) && !self.without_peers.contains(other)
+    }
 }
 
 catga_host::debug_fields!(Server { .. });
+
+catga_host::debug_fields!(Dump { .. });

@@ -27,15 +27,11 @@
 //! The network uses the clock of tokio, which should be paused. Its timers have a resolution of one millisecond: data
 //! that arrives within a millisecond is delivered at its end, in order.
 
-mod attempt;
-mod close;
 mod connection;
 mod counts;
-mod delivery;
 mod machine;
 mod names;
 mod paths;
-mod sending;
 mod state;
 
 mod interface;

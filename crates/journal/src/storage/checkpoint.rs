@@ -43,7 +43,7 @@ use catga_vocabulary::{
 use self::wide_records::{SharedRecord, WideRecords};
 use crate::storage::archive::{Archive, BackwardReader};
 use crate::storage::heads::{KeyDigest, Memtable, forgotten_upto, stream_head};
-use crate::storage::history::pages::SCAN_MAX;
+use crate::storage::history::SCAN_MAX;
 use crate::storage::index::{Index, is_table_path};
 use crate::storage::record::Record;
 use crate::storage::segment::SegmentError;

@@ -3,12 +3,14 @@
 
 mod format;
 mod key_expiry;
-mod marks;
 mod memtable;
 mod range;
 mod recent_keys;
 mod stream_range;
 mod vacant;
+
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
@@ -16,18 +18,18 @@ use catga_engine::{
     Entry, FixedMap, IdempotencyKey, KeyHead, MemoryState, RecordHead, RememberedKeys, State,
     StreamHead,
 };
-use catga_vocabulary::{AttemptId, Condition, Offset, StreamName, Tag};
+use catga_vocabulary::{AttemptId, Condition, Offset, RecordedEvent, StreamName, Tag};
 
 use self::format::tag_last;
 use self::key_expiry::KeyExpiry;
 use self::vacant::VacantRanges;
-use crate::storage::index::Index;
-use crate::storage::segment::SegmentError;
+use super::index::Index;
+use super::segment::SegmentError;
+use crate::KeptFrom;
 
 pub(crate) use self::format::{
     KeyDigest, forgotten_upto, is_expired_key, key_head, record_head, stream_head,
 };
-pub(crate) use self::marks::MarkLookups;
 pub(crate) use self::memtable::Memtable;
 
 /// The engine's state, as an LSM tree.
@@ -77,6 +79,16 @@ pub(crate) enum RecordLookup {
     Found(Option<RecordHead>),
     /// The record must be read from the index.
     InIndex(Index),
+}
+
+/// A pending lookup of a stream's mark. It begins under the lock of the heads, and reads the index without it.
+pub(crate) struct MarkLookup(Option<(StreamName, RecordLookup)>);
+
+/// The marks of the streams of some events.
+pub(crate) struct MarkLookups {
+    lookups: Vec<(StreamName, MarkLookup)>,
+    /// The first kept version of each of these streams; zero until its mark is read.
+    kept: FixedMap<StreamName, u64>,
 }
 
 impl Heads {
@@ -193,6 +205,20 @@ impl Heads {
         older.vacant = VacantRanges::default();
         older.frozen.drain(..count.min(older.frozen.len())).collect::<Vec<_>>()
     }
+
+    /// The last offset at which there may be a forgotten event; zero if nothing is forgotten.
+    pub(crate) fn forgotten_upto(&self) -> Offset {
+        self.memtable.forgotten_upto
+    }
+
+    /// Begins to look up the mark of `stream`, for a reader of its events from the offset `from` on.
+    pub(crate) fn mark(&self, stream: &StreamName, from: Offset) -> MarkLookup {
+        MarkLookup((from.max(Offset(1)) <= self.forgotten_upto()).then(|| {
+            let key = KeptFrom::key(stream);
+            let lookup = self.record(&key);
+            (key, lookup)
+        }))
+    }
 }
 
 impl OlderLayers {
@@ -231,6 +257,48 @@ impl OlderLayers {
     fn tag(&self, tag: &Tag) -> Result<Option<Offset>, SegmentError> {
         let frozen = self.newest_first().find_map(|layer| layer.state.get_tag(tag));
         if frozen.is_some() { Ok(frozen) } else { tag_last(&self.index, tag) }
+    }
+}
+
+impl MarkLookup {
+    /// The mark; the default, which keeps all events, if there is none.
+    pub(crate) fn read(self) -> Result<KeptFrom, SegmentError> {
+        let head = match self.0 {
+            None => None,
+            Some((_, RecordLookup::Found(head))) => head,
+            Some((key, RecordLookup::InIndex(index))) => record_head(&index, &key)?,
+        };
+        Ok(head.and_then(|head| KeptFrom::decode(&head.value)).unwrap_or_default())
+    }
+}
+
+impl MarkLookups {
+    /// Begins to look up the marks that may concern `events`.
+    pub(crate) fn of(heads: &Heads, events: &[RecordedEvent]) -> Self {
+        let mut lookups = Vec::new();
+        let mut kept = FixedMap::default();
+        for meta in events.iter().map(|event| &event.meta) {
+            let offset = meta.position.offset;
+            if offset <= heads.forgotten_upto() && kept.insert(meta.stream.clone(), 0).is_none() {
+                lookups.push((meta.stream.clone(), heads.mark(&meta.stream, offset)));
+            }
+        }
+        Self { lookups, kept }
+    }
+
+    /// Removes the forgotten events from `events`.
+    pub(crate) fn remove_forgotten(
+        self,
+        events: &mut Vec<RecordedEvent>,
+    ) -> Result<(), SegmentError> {
+        let Self { lookups, mut kept } = self;
+        for (stream, lookup) in lookups {
+            kept.insert(stream, lookup.read()?.version);
+        }
+        if !kept.is_empty() {
+            events.retain(|event| kept.get(&event.meta.stream) <= Some(&event.meta.version));
+        }
+        Ok(())
     }
 }
 
@@ -316,6 +384,3 @@ impl State for Heads {
         self.key_expiry.expire(&mut self.memtable.state, time_ms);
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,14 +1,13 @@
 use std::time::Duration;
 
-use catga_host::BoxFuture;
 use catga_vocabulary::{Fault, FaultCode, NodeName};
 use openraft::async_runtime::{Instant, Select2, WatchReceiver};
 use openraft::metrics::RaftMetrics;
 use openraft::{AsyncRuntime, ServerState};
 
-use crate::raft::errors::stopped;
-use crate::raft::runtime::Now;
-use crate::{LinkState, LogId, Membership, NodeId, Peers, Raft, RaftLog, Rt, TypeConfig};
+use super::errors::stopped;
+use super::runtime::Now;
+use crate::{LinkState, LogId, Membership, NodeId, Peers, Raft, Rt, TypeConfig};
 
 /// The outcome of a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,27 +19,6 @@ pub enum TransferOutcome {
     OnlyVoter,
     /// The new leader.
     Transferred(NodeName),
-}
-
-impl RaftLog {
-    /// Transfers the leadership to the voter with the longest log, and waits until it leads. Does
-    /// nothing if this node is not the leader. Appends on this node fail meanwhile, or are in
-    /// doubt. Call it before a node stops: it saves the cluster an election timeout.
-    ///
-    /// # Errors
-    /// When no other voter is reachable or none took over in time. This node may still lead, or
-    /// another may have been elected.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, either node may lead.
-    pub fn transfer_leadership(&self) -> BoxFuture<'_, Result<TransferOutcome, Fault>> {
-        // Boxed, so that it is compiled once here instead of in each application.
-        Box::pin(async {
-            let timeout = self.options.answer_timeout;
-            let transfer = LeadershipTransfer { raft: &self.raft, peers: &*self.peers, timeout };
-            transfer.run(&|_| true).await
-        })
-    }
 }
 
 /// True if a voter may become the successor.

@@ -11,9 +11,7 @@ use catga_journal::{
 use catga_vocabulary::{Fault, NodeName};
 
 use super::applied_point::APPLIED;
-use super::identity::IDENTITY;
-use super::lost_entries::LOST_ENTRIES;
-use super::{BOOKMARK, CURSOR, DataDir, Identity, VIEW};
+use super::{BOOKMARK, CURSOR, DataDir, IDENTITY, Identity, LOST_ENTRIES, VIEW};
 use crate::{Options, faults};
 
 /// A read-only view of the data directory of a stopped node.

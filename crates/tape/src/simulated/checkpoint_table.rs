@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -15,26 +15,6 @@ pub(super) struct SimulatedTable {
     pub(super) server: Server,
     pub(super) client: NodeName,
     pub(super) incarnation: u64,
-}
-
-impl Server {
-    /// While `corrupts` is true, the server changes a byte of each piece of a checkpoint that it stores.
-    pub fn corrupt_new_pieces(&self, corrupts: bool) {
-        self.state().corrupts_pieces = corrupts;
-    }
-
-    /// The names of the objects in the checkpoint table of the newest tape.
-    pub fn checkpoint_objects(&self) -> Vec<String> {
-        let mut state = self.state();
-        let newest = state.newest;
-        state.table(newest).keys().cloned().collect()
-    }
-}
-
-impl State {
-    fn table(&mut self, incarnation: u64) -> &mut BTreeMap<String, Bytes> {
-        self.objects.entry(incarnation).or_default()
-    }
 }
 
 impl SimulatedTable {

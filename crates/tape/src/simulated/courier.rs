@@ -8,7 +8,7 @@ use catga_vocabulary::NodeName;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{LATENCY, Server, State};
+use super::{LATENCY, Server};
 use crate::{Address, CallError, Courier, CourierHandler, StoreError};
 
 /// The most requests that wait for a paused process.
@@ -100,25 +100,6 @@ impl Courier for SimulatedCourier {
     }
 }
 
-impl Server {
-    /// Lets the processes that start from now on [renew registrations](Courier::since_renewal), as those on PostgreSQL
-    /// do.
-    pub fn keep_registrations(&self) {
-        self.state().renewed_at.get_or_insert_default();
-    }
-
-    /// Renews the registration of `process` if it reaches the store. False once it no longer serves.
-    fn renew(&self, process: &Address) -> bool {
-        let now = self.0.host.now();
-        let mut state = self.state();
-        let reaches_store = state.check_reach(&process.name).is_ok();
-        if reaches_store && let Some(renewed_at) = &mut state.renewed_at {
-            renewed_at.insert(process.clone(), now);
-        }
-        state.processes.contains_key(process)
-    }
-}
-
 /// Runs on the host of the process, so that it pauses and crashes with it.
 async fn renew(server: Server, host: Arc<dyn Host>, process: Address) {
     while server.renew(&process) {
@@ -157,10 +138,4 @@ async fn exchange(
         return Err(CallError::Unknown("the response is too large".to_owned()));
     }
     Ok(response)
-}
-
-impl State {
-    fn connects(&self, one: &NodeName, other: &NodeName) -> bool {
-        !self.without_peers.contains(one) && !self.without_peers.contains(other)
-    }
 }

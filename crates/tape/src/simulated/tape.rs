@@ -124,13 +124,6 @@ impl Tape for SimulatedTape {
     }
 }
 
-impl Server {
-    /// Lets the tapes [confirm their ends](Tape::confirm_end), as those in PostgreSQL do.
-    pub fn confirm_ends(&self) {
-        self.state().confirms_ends = true;
-    }
-}
-
 impl SimulatedTape {
     fn admit(&self, state: &mut State, records: &[Bytes]) -> Result<(), StoreError> {
         state.check_reach(&self.client)?;

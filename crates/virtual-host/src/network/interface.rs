@@ -10,9 +10,8 @@ use catga_host::{Connection, Listener};
 
 use super::listener::SimListener;
 use super::machine::MachineId;
-use super::sending::ended;
 use super::sim_network::SimNetwork;
-use super::state::NetworkState;
+use super::state::{NetworkState, ended};
 use super::stream::SimStream;
 
 /// The connection of a host to its network.

@@ -7,9 +7,8 @@ use catga_host::{Accept, BoxFuture, Connection};
 
 use super::connection::{Side, Socket};
 use super::machine::MachineId;
-use super::sending::ended;
 use super::sim_network::SimNetwork;
-use super::state::NetworkState;
+use super::state::{NetworkState, ended};
 use super::stream::SimStream;
 
 /// A port on which a process listens.

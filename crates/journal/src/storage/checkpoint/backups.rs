@@ -18,7 +18,6 @@
 //! trusted only after its length and hash were verified. A corrupt one is copied again.
 
 mod add;
-mod ahead;
 mod ancestry;
 mod backup;
 mod catalog;
@@ -29,15 +28,12 @@ mod erased_people;
 mod error;
 mod expiry;
 mod journals;
-mod listing;
 mod manifest;
-mod reading;
 mod restore;
 mod restore_point;
 mod retrying;
 mod store;
 mod stored_piece;
-mod superseding;
 mod survey;
 mod sweep;
 mod upload;
@@ -46,17 +42,20 @@ mod verify;
 #[cfg(test)]
 mod fuzz;
 
-use std::fmt;
-use std::panic::AssertUnwindSafe;
+use std::collections::BTreeMap;
+use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, thread};
 
+use bytes::Bytes;
 use catga_host::{File, Files};
 
+use self::catalog::Catalog;
 use self::cleanup::Keep;
 use self::retrying::Retrying;
-use crate::{FileReport, Objects};
+use crate::{FileReport, LogIndex, Objects};
 
 pub(crate) use self::add::{AddedBackup, BackupOrigin};
 pub use self::ancestry::Ancestry;
@@ -68,6 +67,9 @@ pub use self::restore::WholeBackup;
 pub use self::restore_point::RestorePoint;
 pub(crate) use self::store::BackupStore;
 pub use self::survey::{Replacement, Survey};
+
+/// The most requests that a list has open at a bucket.
+const READERS_MAX: usize = 16;
 
 /// A directory or a bucket of backups, and which backups to keep. Functions that take [`Files`] block.
 ///
@@ -106,6 +108,9 @@ type Progress = dyn Fn(u64, u64) + Send + Sync;
 
 /// An option that equals only its clones, so that [`Backups`] has the traits of plain data.
 struct Shared<T: ?Sized>(AssertUnwindSafe<Arc<T>>);
+
+/// The backups by number, with an error for each manifest that cannot be read.
+type Listed = BTreeMap<u64, Result<Backup, BackupError>>;
 
 impl Backups {
     /// The backups in `dir`, which the first backup creates.
@@ -360,6 +365,208 @@ impl Backups {
             None => self.clone(),
         }
     }
+
+    /// Lets the next backup fail as [in use](BackupError::InUse) if the newest one of its journal has later effects.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_advancing(self) -> Self {
+        Self { only_advances: true, ..self }
+    }
+
+    /// Keeps all older backups, unless a limit is set.
+    pub(crate) fn keeping_all_by_default(self) -> Self {
+        Self { keep: self.keep.or(Some(Keep::ALL)), ..self }
+    }
+
+    /// As [`newest`](Self::newest), among the backups of the journal `incarnation`.
+    ///
+    /// # Errors
+    /// On an I/O error, also if the directory is missing.
+    #[doc(hidden)]
+    pub fn newest_of(
+        &self,
+        files: &Arc<dyn Files>,
+        incarnation: u64,
+    ) -> Result<Option<Backup>, BackupError> {
+        let store = BackupStore::new(files, self)?;
+        let catalog = Catalog::read(&store, &store.numbers()?)?;
+        let newest = catalog.newest_manifest_of(&store, incarnation)?;
+        Ok(newest.map(|manifest| manifest.backup()))
+    }
+
+    /// The newest backup of the journal `incarnation`, if it ends after the log entry `last`. Blocks.
+    pub(crate) fn ahead_of(
+        &self,
+        files: &Arc<dyn Files>,
+        incarnation: u64,
+        last: LogIndex,
+    ) -> Result<Option<Backup>, BackupError> {
+        let store = BackupStore::new(files, self)?;
+        let numbers = match store.numbers() {
+            Err(error) if error.is_not_found() => return Ok(None),
+            numbers => numbers?,
+        };
+        let catalog = Catalog::read(&store, &numbers)?;
+        let own = catalog.newest_first().filter(|entry| entry.incarnation == incarnation);
+        let newest = store.first_intact(&mut own.map(|entry| entry.number))?;
+        Ok(newest.filter(|newest| newest.manifest.index > last).map(|newest| newest.backup()))
+    }
+
+    /// Lists the backups by number, oldest first, with an error for each manifest that cannot be
+    /// read. Reads only the manifests; use [`verify`](Self::verify) for the pieces.
+    ///
+    /// # Errors
+    /// When the directory does not contain backups.
+    pub fn list(
+        &self,
+        files: &Arc<dyn Files>,
+    ) -> Result<BTreeMap<u64, Result<Backup, BackupError>>, BackupError> {
+        let store = BackupStore::open(files, self)?;
+        read_in_turn(&store, &store.numbers()?)
+    }
+
+    /// As [`list`](Self::list), for the newest `count` backups. Also returns the number of older ones.
+    ///
+    /// It is for tools, and not for simulated nodes: it reads a bucket on threads that no host controls.
+    #[doc(hidden)]
+    pub fn list_newest(
+        &self,
+        files: &Arc<dyn Files>,
+        count: usize,
+    ) -> Result<(Listed, usize), BackupError> {
+        // Without further attempts, so that a wrong address is reported soon.
+        let numbers = BackupStore::open(files, self)?.numbers()?;
+        let (older, newest) = numbers.split_at(numbers.len().saturating_sub(count));
+        let store = BackupStore::new(files, &self.retrying())?;
+        let listed = if store.is_directory() {
+            read_in_turn(&store, newest)?
+        } else {
+            read_at_once(&store, newest)?
+        };
+        Ok((listed, older.len()))
+    }
+
+    /// Sets whether an operator lets the node serve on a journal that does not continue these backups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn insisting(self, insists: bool) -> Self {
+        Self { insists, ..self }
+    }
+
+    /// See [`insisting`](Self::insisting).
+    #[doc(hidden)]
+    pub fn insists(&self) -> bool {
+        self.insists
+    }
+
+    /// Sets [`Backup::family`] of the next backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_family(self, family: Option<u64>) -> Self {
+        Self { family, ..self }
+    }
+}
+
+// These methods let a new backup replace all earlier ones at once, for a store that needs only the newest. The caller
+// deletes the objects that they name. Unlike a sweep, that leaves a running restore no day of grace, so such a restore
+// must begin again.
+impl Backups {
+    /// The name of the object with the manifest of the backup `number`.
+    #[doc(hidden)]
+    pub fn manifest_name(number: u64) -> String {
+        store::file_name(number)
+    }
+
+    /// The backups with an intact manifest, newest first. Each has its [bookmark](WholeBackup::bookmark).
+    ///
+    /// # Errors
+    /// On an I/O error.
+    #[doc(hidden)]
+    pub fn with_bookmarks(
+        &self,
+        files: &Arc<dyn Files>,
+    ) -> Result<Vec<(Backup, Option<Bytes>)>, BackupError> {
+        let store = BackupStore::new(files, self)?;
+        let mut numbers = store.numbers()?.into_iter().rev();
+        let mut backups = Vec::new();
+        while let Some(manifest) = store.first_intact(&mut numbers)? {
+            backups.push((manifest.backup(), manifest.bookmark));
+        }
+        Ok(backups)
+    }
+
+    /// Checks that the backup `number` can be restored. It reads every byte of the pieces that the backups after
+    /// `known_upto` have stored, and only looks for the others. Blocks.
+    ///
+    /// # Errors
+    /// On an I/O error, or when a piece is missing or corrupt. A corrupt piece is deleted, so that the next backup
+    /// stores it again.
+    ///
+    /// # Cancel safety
+    /// A corrupt piece may be deleted.
+    #[doc(hidden)]
+    pub async fn read_back(
+        &self,
+        files: &Arc<dyn Files>,
+        number: u64,
+        known_upto: u64,
+    ) -> Result<(), BackupError> {
+        let store = BackupStore::new(files, self)?;
+        let manifest = store.read(number)?;
+        let mut pieces = manifest.stored().collect::<Vec<_>>();
+        pieces.retain(|piece| piece.born > known_upto);
+        let mut corruption = None;
+        for piece in pieces {
+            match store.check_bytes(&piece) {
+                Ok(()) => {}
+                Err(error) if error.is_corruption() => {
+                    store.delete(&piece.object()).await?;
+                    corruption = Some(error);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        match corruption {
+            Some(error) => Err(error.into()),
+            None => self.whole(files, Which::Number(number)).map(drop),
+        }
+    }
+
+    /// The names of the manifests before the backup `number`, corrupt ones included.
+    ///
+    /// # Errors
+    /// On an I/O error.
+    #[doc(hidden)]
+    pub fn manifests_before(
+        &self,
+        files: &Arc<dyn Files>,
+        number: u64,
+    ) -> Result<Vec<String>, BackupError> {
+        let numbers = BackupStore::new(files, self)?.numbers()?;
+        Ok(numbers.into_iter().filter(|earlier| *earlier < number).map(store::file_name).collect())
+    }
+
+    /// The names of the pieces that the backups up to the number `upto` have stored, and that no manifest lists.
+    /// Pieces of a number after the newest backup may belong to a running one.
+    ///
+    /// # Errors
+    /// When a manifest cannot be read, since it may list any piece.
+    #[doc(hidden)]
+    pub fn unlisted_pieces(
+        &self,
+        files: &Arc<dyn Files>,
+        upto: u64,
+    ) -> Result<Vec<String>, BackupError> {
+        let store = BackupStore::new(files, self)?;
+        let mut unlisted = store.stored_pieces()?;
+        unlisted.retain(|piece| piece.born <= upto);
+        for number in store.numbers()? {
+            for piece in store.read(number)?.stored() {
+                unlisted.remove(&piece);
+            }
+        }
+        Ok(unlisted.iter().map(|piece| piece.object()).collect())
+    }
 }
 
 impl<P: Into<PathBuf>> From<P> for Backups {
@@ -396,4 +603,32 @@ impl<T: ?Sized> fmt::Debug for Shared<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("..")
     }
+}
+
+fn read_in_turn(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupError> {
+    let mut listed = Listed::new();
+    for &number in numbers {
+        let backup = match store.read_if_found(number) {
+            Ok(Some(manifest)) => Ok(manifest.backup()),
+            // A running node has removed it meanwhile.
+            Ok(None) => continue,
+            Err(error) if store.is_outage(&error) => return Err(error.into()),
+            Err(error) => Err(error.into()),
+        };
+        listed.insert(number, backup);
+    }
+    Ok(listed)
+}
+
+fn read_at_once(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupError> {
+    let shares = numbers.chunks(numbers.len().div_ceil(READERS_MAX).max(1));
+    thread::scope(|scope| {
+        let readers =
+            shares.map(|share| scope.spawn(move || read_in_turn(store, share))).collect::<Vec<_>>();
+        let mut listed = Listed::new();
+        for reader in readers {
+            listed.extend(reader.join().unwrap_or_else(|payload| panic::resume_unwind(payload))?);
+        }
+        Ok(listed)
+    })
 }

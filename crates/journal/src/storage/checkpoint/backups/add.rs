@@ -10,7 +10,7 @@ use super::manifest::BackupManifest;
 use super::store::{BackupStore, PROBE, file_name};
 use super::stored_piece::StoredPiece;
 use super::upload::Upload;
-use super::{Backup, BackupError, Backups, erased_lists, sweep};
+use super::{Backup, BackupError, erased_lists, sweep};
 use crate::ObjectError;
 use crate::storage::checkpoint::manifest::Manifest;
 use crate::storage::checkpoint::outgoing::OutgoingPieces;
@@ -39,15 +39,6 @@ pub(crate) struct AddedBackup {
     pub(crate) backup: Backup,
     pub(super) catalog: Catalog,
     pub(crate) is_sweep_due: bool,
-}
-
-impl Backups {
-    /// Lets the next backup fail as [in use](BackupError::InUse) if the newest one of its journal has later effects.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn only_advancing(self) -> Self {
-        Self { only_advances: true, ..self }
-    }
 }
 
 impl BackupStore {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::add::{AddedBackup, CancelCheck};
 use super::expiry::Expiry;
 use super::store::{BackupStore, file_name};
-use super::{BackupError, Backups, sweep};
+use super::{BackupError, sweep};
 
 pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -21,13 +21,6 @@ pub(super) enum Keep {
 
 impl Keep {
     pub(super) const ALL: Self = Self::Newest(usize::MAX);
-}
-
-impl Backups {
-    /// Keeps all older backups, unless a limit is set.
-    pub(crate) fn keeping_all_by_default(self) -> Self {
-        Self { keep: self.keep.or(Some(Keep::ALL)), ..self }
-    }
 }
 
 impl AddedBackup {

@@ -7,14 +7,10 @@
 //! A journal with a schedule answers another journal's backup with one of its own, even while it is idle. Each clean-up
 //! keeps one backup that proves the overlap.
 
-use std::sync::Arc;
-
-use catga_host::Files;
-
+use super::BackupError;
 use super::catalog::{Catalog, Entry};
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
-use super::{Backup, BackupError, Backups};
 use crate::storage::segment::SegmentError;
 
 /// The numbers of the oldest and of the newest backup of one journal.
@@ -29,24 +25,6 @@ impl JournalSpan {
     /// True if `other` is another journal, and each of the two has made a backup after the other had begun.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
         self.incarnation != other.incarnation && self.first < other.last && other.first < self.last
-    }
-}
-
-impl Backups {
-    /// As [`newest`](Self::newest), among the backups of the journal `incarnation`.
-    ///
-    /// # Errors
-    /// On an I/O error, also if the directory is missing.
-    #[doc(hidden)]
-    pub fn newest_of(
-        &self,
-        files: &Arc<dyn Files>,
-        incarnation: u64,
-    ) -> Result<Option<Backup>, BackupError> {
-        let store = BackupStore::new(files, self)?;
-        let catalog = Catalog::read(&store, &store.numbers()?)?;
-        let newest = catalog.newest_manifest_of(&store, incarnation)?;
-        Ok(newest.map(|manifest| manifest.backup()))
     }
 }
 

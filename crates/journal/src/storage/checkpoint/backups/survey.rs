@@ -78,26 +78,6 @@ struct Waiver {
 }
 
 impl Backups {
-    /// Sets whether an operator lets the node serve on a journal that does not continue these backups.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn insisting(self, insists: bool) -> Self {
-        Self { insists, ..self }
-    }
-
-    /// See [`insisting`](Self::insisting).
-    #[doc(hidden)]
-    pub fn insists(&self) -> bool {
-        self.insists
-    }
-
-    /// Sets [`Backup::family`] of the next backup.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_family(self, family: Option<u64>) -> Self {
-        Self { family, ..self }
-    }
-
     /// Reads the directory for the journal of `ancestry`, or for a node without a journal. Blocks.
     ///
     /// Only the manifests at the top count, so the backups of a shard in a subdirectory do not.
