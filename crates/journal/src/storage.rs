@@ -20,5 +20,5 @@ pub(crate) mod scratch_files;
 pub mod segment;
 pub(crate) mod stream_walk;
 pub(crate) mod summaries;
-mod view_files;
+pub(crate) mod view_files;
 pub(crate) mod wide_effect;

@@ -15,6 +15,7 @@ use catga_vocabulary::{Fault, FaultCode, NodeName, Offset, Position};
 
 use super::{DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
 use crate::storage::scratch_files::ScratchFiles;
+use crate::storage::view_files::attach_views;
 use crate::{
     Ancestry, Applier, Backup, BackupError, Backups, Delivered, ErasedPeople, Journal, LogIndex,
     LogLimits, MemoryLog, RestorePoint,
@@ -241,7 +242,7 @@ impl<'a> StoppedNode<'a> {
         if replica.forgotten_upto() == Offset::ZERO {
             return Ok(into);
         }
-        Ok(into.attach_views_in(files, self.dir, self.incarnation)?)
+        Ok(attach_views(into, files, self.dir, self.incarnation)?)
     }
 }
 

@@ -64,43 +64,38 @@ impl<'a> TableFile<'a> {
     }
 }
 
-impl Backups {
-    /// Attaches all views of the stopped node in `data_dir`, whose journal is `incarnation`. Only its program knows
-    /// which of them need forgotten events. Blocks.
-    ///
-    /// # Errors
-    /// When a file cannot be opened.
-    pub fn attach_views_in(
-        mut self,
-        files: &dyn Files,
-        data_dir: &Path,
-        incarnation: u64,
-    ) -> Result<Self, SegmentError> {
-        let mut taken = Vec::new();
-        // Of two views with one name, the node's own is taken.
-        for part in ["views", "tables", WholeBackup::VIEWS_DIR] {
-            let dir = data_dir.join(part);
-            let earlier = taken.len();
-            let listed = list_if_found(files, &dir).at(&dir)?;
-            let tables: Vec<_> =
-                listed.iter().filter_map(|file| TableFile::parse(file, incarnation)).collect();
-            for file in &listed {
-                let name = match TableFile::parse(file, incarnation) {
-                    Some(table) if tables.iter().any(|other| other.supersedes(&table)) => continue,
-                    Some(table) => format!("{}.{}", table.stem, table.extension),
-                    None => file.clone(),
-                };
-                let Some((view, extension)) = name.rsplit_once('.') else { continue };
-                if ["view", "view-proof", "db", "db-wal"].contains(&extension)
-                    && (part != "tables" || name != *file)
-                    && !taken[..earlier].contains(&view.to_owned())
-                {
-                    let path = dir.join(file);
-                    taken.push(view.to_owned());
-                    self = self.attach(name, files.open(&path, Open::Read).at(&path)?);
-                }
+/// Attaches all views of the stopped node in `data_dir`, whose journal is `incarnation`. Only its program knows
+/// which of them need forgotten events. Blocks.
+pub(crate) fn attach_views(
+    mut backups: Backups,
+    files: &dyn Files,
+    data_dir: &Path,
+    incarnation: u64,
+) -> Result<Backups, SegmentError> {
+    let mut taken = Vec::new();
+    // Of two views with one name, the node's own is taken.
+    for part in ["views", "tables", WholeBackup::VIEWS_DIR] {
+        let dir = data_dir.join(part);
+        let earlier = taken.len();
+        let listed = list_if_found(files, &dir).at(&dir)?;
+        let tables: Vec<_> =
+            listed.iter().filter_map(|file| TableFile::parse(file, incarnation)).collect();
+        for file in &listed {
+            let name = match TableFile::parse(file, incarnation) {
+                Some(table) if tables.iter().any(|other| other.supersedes(&table)) => continue,
+                Some(table) => format!("{}.{}", table.stem, table.extension),
+                None => file.clone(),
+            };
+            let Some((view, extension)) = name.rsplit_once('.') else { continue };
+            if ["view", "view-proof", "db", "db-wal"].contains(&extension)
+                && (part != "tables" || name != *file)
+                && !taken[..earlier].contains(&view.to_owned())
+            {
+                let path = dir.join(file);
+                taken.push(view.to_owned());
+                backups = backups.attach(name, files.open(&path, Open::Read).at(&path)?);
             }
         }
-        Ok(self)
     }
+    Ok(backups)
 }

@@ -34,7 +34,7 @@ pub(crate) struct LeadershipTransfer<'a> {
 
 impl LeadershipTransfer<'_> {
     /// Transfers the leadership to the voter with the longest log among the `eligible` ones. See
-    /// [`RaftLog::transfer_leadership`].
+    /// [`crate::RaftLog::transfer_leadership`].
     pub(crate) async fn run(&self, eligible: Eligible<'_>) -> Result<TransferOutcome, Fault> {
         let chosen = {
             let metrics = self.raft.metrics();

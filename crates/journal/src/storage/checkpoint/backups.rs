@@ -55,7 +55,7 @@ use catga_host::{File, Files};
 use self::catalog::Catalog;
 use self::cleanup::Keep;
 use self::retrying::Retrying;
-use crate::{FileReport, LogIndex, Objects};
+use crate::{DumpedEffect, FileReport, LogIndex, Objects};
 
 pub(crate) use self::add::{AddedBackup, BackupOrigin};
 pub use self::ancestry::Ancestry;
@@ -356,6 +356,24 @@ impl Backups {
     /// backup, since the directory is [ambiguous](BackupError::Ambiguous).
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
         WholeBackup::read(BackupStore::open(files, &self.retrying())?, which)
+    }
+
+    /// Passes every effect of one backup to `each`, in order, until that returns false. Events that were forgotten at
+    /// the time of the backup are left out. Reads and verifies the history in place. Changes nothing.
+    ///
+    /// # Errors
+    /// When the backup does not exist, its history is corrupt, or a backup is being made there. The effects before the
+    /// error are correct, but may include forgotten events whose marks are in the corrupt part.
+    pub fn effects(
+        &self,
+        files: &Arc<dyn Files>,
+        which: Which,
+        each: impl FnMut(DumpedEffect) -> bool,
+    ) -> Result<(), BackupError> {
+        let store = BackupStore::open(files, self)?;
+        let _lock = store.lock_if_any()?;
+        let backup = store.read(store.find_number(which)?)?;
+        Ok(effects::read(&store, &backup, each)?)
     }
 
     /// The same backups, whose reads are repeated while their bucket is unavailable or throttles them.

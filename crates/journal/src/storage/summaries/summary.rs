@@ -9,6 +9,7 @@ use bytes::{Buf, BufMut};
 use catga_vocabulary::Offset;
 
 use super::Summarized;
+use crate::Search;
 use crate::storage::index::bloom_filter::Filter;
 
 /// A block ends once it has this many events; an effect without events counts as one. A reader scans a block in a
@@ -47,6 +48,11 @@ pub(crate) trait Block: Sized {
     fn decode(bytes: &mut &[u8]) -> Option<Self>;
 }
 
+/// A kind of block that can rule out the events of a [`Search`].
+pub(crate) trait SearchedBlock: Block {
+    fn may_match(&self, search: &Search) -> bool;
+}
+
 #[derive(Debug)]
 pub(crate) struct Summary<B> {
     first: u64,
@@ -68,18 +74,6 @@ impl<B: Block> Summary<B> {
         index.checked_sub(1).map_or(self.first - 1, |former| self.blocks[former].0)
     }
 
-    /// Skips the blocks that cannot match, back from the one with the effect before `before`.
-    pub(super) fn skip_blocks_before(
-        &self,
-        before: Offset,
-        may_match: impl Fn(&B) -> bool,
-    ) -> Offset {
-        let earlier =
-            (0..self.blocks.len()).rev().filter(|index| self.before(*index) + 1 < before.0);
-        let skipped = earlier.take_while(|index| !may_match(&self.blocks[*index].1));
-        skipped.last().map_or(before, |index| Offset(self.before(index) + 1))
-    }
-
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = self.first.to_le_bytes().to_vec();
         for (last, block) in &self.blocks {
@@ -98,6 +92,27 @@ impl<B: Block> Summary<B> {
             summary.blocks.push((last, B::decode(&mut bytes)?));
         }
         (!summary.blocks.is_empty()).then_some(summary)
+    }
+}
+
+impl<B: SearchedBlock> Summary<B> {
+    /// Skips the blocks without a match, from the one with the effect after `after`.
+    pub(super) fn skip_after(&self, after: Offset, search: &Search) -> Offset {
+        let later = self.blocks.iter().filter(|(last, _)| *last > after.0);
+        let skipped = later.take_while(|(_, block)| !block.may_match(search));
+        skipped.last().map_or(after, |(last, _)| Offset(*last))
+    }
+
+    /// Skips the blocks without a match, back from the one with the effect before `before`. Skips nothing if the
+    /// summary lacks that effect.
+    pub(crate) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
+        if before.0.saturating_sub(1) > self.last() {
+            return before;
+        }
+        let earlier =
+            (0..self.blocks.len()).rev().filter(|index| self.before(*index) + 1 < before.0);
+        let skipped = earlier.take_while(|index| !self.blocks[*index].1.may_match(search));
+        skipped.last().map_or(before, |index| Offset(self.before(index) + 1))
     }
 }
 

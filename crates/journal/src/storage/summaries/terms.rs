@@ -2,10 +2,10 @@
 //! time of its events.
 
 use bytes::{Buf, BufMut};
-use catga_vocabulary::{Offset, payload_hash};
+use catga_vocabulary::payload_hash;
 
 use super::Summarized;
-use super::summary::{Block, Summary, filter_of, put_filter, take_filter};
+use super::summary::{Block, SearchedBlock, filter_of, put_filter, take_filter};
 use crate::Search;
 use crate::storage::index::bloom_filter::BloomFilter;
 
@@ -30,7 +30,7 @@ impl Term {
     }
 }
 
-impl Terms {
+impl SearchedBlock for Terms {
     fn may_match(&self, search: &Search) -> bool {
         let has = |term: Term, text: &str| self.filter.may_contain(term.hash(text));
         (search.names.is_empty() || search.names.iter().any(|name| has(Term::Name, name)))
@@ -74,23 +74,12 @@ impl Block for Terms {
     }
 }
 
-impl Summary<Terms> {
-    /// Skips the blocks without a match, from the one with the effect after `after`.
-    pub(super) fn skip_after(&self, after: Offset, search: &Search) -> Offset {
-        let later = self.blocks.iter().filter(|(last, _)| *last > after.0);
-        let skipped = later.take_while(|(_, terms)| !terms.may_match(search));
-        skipped.last().map_or(after, |(last, _)| Offset(*last))
-    }
-
-    /// Skips the blocks without a match, back from the one with the effect before `before`.
-    pub(super) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
-        self.skip_blocks_before(before, |terms| terms.may_match(search))
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use catga_vocabulary::Offset;
+
     use super::*;
+    use crate::storage::summaries::Summary;
 
     #[test]
     fn summary_round_trips_or_is_rejected() {

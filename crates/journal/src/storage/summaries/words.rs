@@ -4,10 +4,10 @@
 //! A file has no word in readable form, but can confirm a guess. So a compaction, which removes forgotten events, also
 //! removes the summaries of their words.
 
-use catga_vocabulary::{Offset, payload_hash};
+use catga_vocabulary::payload_hash;
 
 use super::Summarized;
-use super::summary::{Block, Summary, filter_of, put_filter, take_filter};
+use super::summary::{Block, SearchedBlock, filter_of, put_filter, take_filter};
 use crate::storage::index::bloom_filter::Filter;
 use crate::{Search, WordsOf};
 
@@ -25,7 +25,7 @@ fn hash(word: &str) -> u64 {
     payload_hash(word.as_bytes())
 }
 
-impl Words {
+impl SearchedBlock for Words {
     fn may_match(&self, search: &Search) -> bool {
         let has = |word: &str| self.0.may_contain(hash(word));
         let has_all = |words: &Vec<String>| words.iter().all(|word| has(word));
@@ -61,23 +61,13 @@ impl Block for Words {
     }
 }
 
-impl Summary<Words> {
-    /// Skips the blocks without the words of `search`, back from the one with the effect before `before`. Skips nothing
-    /// if the summary lacks that effect.
-    pub(crate) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
-        if before.0.saturating_sub(1) > self.last() {
-            return before;
-        }
-        self.skip_blocks_before(before, |words| words.may_match(search))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use catga_engine::Effect;
+    use catga_vocabulary::Offset;
 
     use super::*;
-    use crate::storage::summaries::SummaryBuilder;
+    use crate::storage::summaries::{Summary, SummaryBuilder};
 
     #[test]
     fn long_texts_end_a_block_early() {

@@ -485,7 +485,7 @@ impl LogWriter {
             let path = segment_path(&self.dir, number);
             // An operator may have removed it after a failure.
             if let Err(error) = self.files.remove(&path)
-                && error.kind() != std::io::ErrorKind::NotFound
+                && error.kind() != io::ErrorKind::NotFound
             {
                 tracing::warn!(path = %path.display(), %error, "cannot remove a purged log segment");
                 let why = format!(

@@ -1,15 +1,14 @@
+//! Reads the effects of one backup in place, without its forgotten events.
+
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_host::Files;
 use catga_vocabulary::{Offset, Position};
 use sha2::{Digest, Sha256};
 
 use super::manifest::BackupManifest;
 use super::store::BackupStore;
-use super::{BackupError, Backups, Which};
 use crate::storage::archive::read_segment;
 use crate::storage::checkpoint::dump::dumped;
 use crate::storage::checkpoint::manifest::Piece;
@@ -17,35 +16,23 @@ use crate::storage::record::Record;
 use crate::storage::segment::{FileKind, SegmentError, SegmentReader};
 use crate::{DumpedEffect, KeptFrom};
 
-impl Backups {
-    /// Passes every effect of one backup to `each`, in order, until that returns false. Events that were forgotten at
-    /// the time of the backup are left out. Reads and verifies the history in place. Changes nothing.
-    ///
-    /// # Errors
-    /// When the backup does not exist, its history is corrupt, or a backup is being made there. The effects before the
-    /// error are correct, but may include forgotten events whose marks are in the corrupt part.
-    pub fn effects(
-        &self,
-        files: &Arc<dyn Files>,
-        which: Which,
-        mut each: impl FnMut(DumpedEffect) -> bool,
-    ) -> Result<(), BackupError> {
-        let store = BackupStore::open(files, self)?;
-        let _lock = store.lock_if_any()?;
-        let backup = store.read(store.find_number(which)?)?;
-        let incarnation = backup.manifest.incarnation;
-        let marks = marks(&store, &backup)?;
-        Ok(records(&store, &backup, |path, offset, bytes| {
-            let position = Position { incarnation, partition: 0, offset };
-            let mut effect = dumped(Record::decode_in(path, bytes)?, position);
-            if !marks.is_empty() {
-                effect.events.retain(|event| {
-                    marks.get(&hashed(event.meta.stream.as_str())) <= Some(&event.meta.version)
-                });
-            }
-            Ok(each(effect))
-        })?)
-    }
+pub(super) fn read(
+    store: &BackupStore,
+    backup: &BackupManifest,
+    mut each: impl FnMut(DumpedEffect) -> bool,
+) -> Result<(), SegmentError> {
+    let incarnation = backup.manifest.incarnation;
+    let marks = marks(store, backup)?;
+    records(store, backup, |path, offset, bytes| {
+        let position = Position { incarnation, partition: 0, offset };
+        let mut effect = dumped(Record::decode_in(path, bytes)?, position);
+        if !marks.is_empty() {
+            effect.events.retain(|event| {
+                marks.get(&hashed(event.meta.stream.as_str())) <= Some(&event.meta.version)
+            });
+        }
+        Ok(each(effect))
+    })
 }
 
 /// The first kept version of each stream that has a mark, by the hash of its name.

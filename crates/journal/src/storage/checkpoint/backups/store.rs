@@ -394,7 +394,7 @@ impl BackupStore {
                 }
                 start += stored.length;
             }
-            Err(std::io::ErrorKind::UnexpectedEof.into())
+            Err(io::ErrorKind::UnexpectedEof.into())
         })
     }
 
