@@ -1,5 +1,4 @@
-//! A broker in memory, for tests. It owns the messages of its queues and topics: outboxes and tests put them in, and
-//! inboxes take them out.
+//! A broker in memory with queues and topics, for tests. Outboxes and tests publish to it, and inboxes read from it.
 
 mod queue;
 mod topic;

@@ -1,4 +1,4 @@
-//! Finds the nodes of a callee that answer. Calls and signs of life go in; pings and the nodes to call come out.
+//! Tracks which nodes of a callee answer: decides when to ping them, and which node gets the next call.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Checks the machine that a node runs on, and changes nothing. The needs of the node go in; a result with a severity
-//! comes out for each check.
+//! Checks whether a machine meets the needs of a node, and changes nothing. Each check has a result with a severity.
 
 mod clock;
 mod disk_space;

@@ -1,5 +1,4 @@
-//! The TLS of all clients. It owns the decision whom to trust: [files](crate::pem) go in, and a configuration of rustls
-//! comes out.
+//! Builds the rustls configuration of all clients from [PEM files](crate::pem), and decides which servers to trust.
 
 mod certificate;
 mod explanation;

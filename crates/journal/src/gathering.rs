@@ -1,4 +1,4 @@
-//! Pauses between two rounds of a busy log, until most callers of the last one are back.
+//! Pauses between two rounds of a busy log, until most callers of the last round have sent their next request.
 //!
 //! A round, which is an entry or a read index, costs the same for any number of callers. If each began at once, it
 //! would take only those that arrived during the last one: about a third of the callers that repeat their calls. The

@@ -17,7 +17,7 @@ use crate::context::Context;
 use crate::survey::stopped;
 use crate::{Kafka, KafkaTopic};
 
-/// The timeouts of the attempts to get metadata. Between two, the events tell whether another one is of use.
+/// The timeouts of the attempts to get metadata. After each, the client's events show whether a retry can help.
 const METADATA_TIMEOUTS_MS: [u64; 4] = [500, 1_000, 2_000, 4_000];
 
 pub(crate) type Consumer = Arc<BaseConsumer<Context>>;
@@ -31,7 +31,7 @@ pub(crate) struct Connector {
 }
 
 impl Connector {
-    /// Runs `work` on a new thread, which nobody waits for.
+    /// Runs `work` on a detached thread.
     pub(crate) fn spawn(
         name: &str,
         cluster: &Kafka,

@@ -1,5 +1,5 @@
-//! Copies the offsets of an inbox to a consumer group, where Kafka's tools see its lag. Those in the journal count,
-//! so a failure only causes a warning.
+//! Copies the offsets of an inbox to a consumer group, where Kafka's tools see its lag. The inbox uses only the offsets
+//! in the journal, so a failure only causes a warning.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The metadata of each offset. It tells those of an inbox from those of other consumers.
+/// The metadata of each offset. It distinguishes the offsets of an inbox from those of other consumers.
 const OURS: &str = "catga";
 
 type Offsets = BTreeMap<i32, u64>;

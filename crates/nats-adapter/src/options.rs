@@ -1,4 +1,4 @@
-//! Owns the options of a connection. URLs, credentials and settings go in; checked endpoints and a login come out.
+//! Collects the options of a connection from URLs, credentials and settings, and checks its endpoints and its login.
 
 pub(crate) mod urls;
 mod variables;

@@ -1,4 +1,4 @@
-//! Owns the table `catga.commands` as the source of an inbox. Committed rows come out, and acknowledgements go in.
+//! Reads the table `catga.commands` for an inbox: delivers its committed rows, and records their acknowledgements.
 
 mod backlog;
 mod last_seen;

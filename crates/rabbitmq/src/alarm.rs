@@ -1,5 +1,6 @@
-//! During an [alarm](https://www.rabbitmq.com/docs/alarms), RabbitMQ reads nothing from a connection that has published,
-//! not even its end. Each further connection would stay open, and store one more copy afterwards.
+//! Keeps an outbox from reconnecting during an [alarm](https://www.rabbitmq.com/docs/alarms). RabbitMQ then reads
+//! nothing from a connection that has published, not even its close. Each further connection would stay open, and store
+//! one more copy of the messages afterwards.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -1,3 +1,5 @@
+//! Consumes a queue for an inbox, and acknowledges its messages.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -128,7 +130,7 @@ async fn consume(
 fn delivery(delivered: lapin::message::Delivery, mut consumer: Consumer) -> Delivery {
     let lapin::message::Delivery { properties, routing_key, data, acker, .. } = delivered;
     let acknowledge = Box::pin(async move {
-        // After a timeout, RabbitMQ 4.3 cancels the consumer and ignores this. Only a cancellation can arrive before it.
+        // After a timeout, RabbitMQ 4.3 cancels the consumer and ignores this. Nothing else can arrive meanwhile.
         let is_cancelled = consumer.next().now_or_never().is_some();
         if !acker.ack(BasicAckOptions::default()).await.map_err(Unavailable::new)? {
             return Err(Unavailable::new("the channel has closed"));

@@ -1,4 +1,4 @@
-//! Owns the files of a node. A path goes in; an open journal comes out, with the log and the snapshots that Raft needs.
+//! Opens the files of a node: its journal, and the log and the snapshots that Raft needs.
 //!
 //! | subject | modules |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! What a schema leaves in its connection and not in the file. The schema runs only once, so each later start copies
-//! that from a fresh database.
+//! Restores the pragmas and temporary objects of a schema, which SQLite does not store in the file. The schema runs
+//! only once, so each later start copies them from a fresh database.
 
 use rusqlite::{Connection, OptionalExtension, Result};
 

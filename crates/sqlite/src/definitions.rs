@@ -1,4 +1,4 @@
-//! Notices another program's change of the schema, after which the same statements may give other rows.
+//! Detects that another program has changed the schema, after which the same statements may give other rows.
 
 use std::collections::BTreeMap;
 

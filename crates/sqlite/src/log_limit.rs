@@ -1,5 +1,5 @@
-//! Owns the length of a database's write-ahead log. It is called before each transaction, and decides when the log is
-//! copied into the database.
+//! Limits the length of a database's write-ahead log: decides before each transaction whether to copy the log into the
+//! database.
 
 mod log_copy;
 

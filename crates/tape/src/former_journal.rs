@@ -1,4 +1,4 @@
-//! Keeps a restore from ending a journal that runs, or that has commands which the backup lacks.
+//! Refuses a restore that would replace a running journal, or one with commands that the backup lacks.
 
 use catga_engine::{Effect, Entry, RecordedAnswer};
 use catga_host::timeout;

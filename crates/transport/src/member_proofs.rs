@@ -1,4 +1,5 @@
-//! Recognizes the members, which may prove the [local secret](crate::LocalSecret) in place of a configured one.
+//! Recognizes the members, which may authenticate with the [local secret](crate::LocalSecret) instead of a configured
+//! one.
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 type Read<T> = Box<dyn Fn() -> Result<T, String> + Send + Sync>;
 
-/// What was read from files, which may be read again at each use.
+/// A value from files, such as a certificate. The files may be read again at each use, to notice a renewal.
 pub(super) struct Renewed<T> {
     last: Mutex<Arc<T>>,
     read_again: Option<Read<T>>,

@@ -1,4 +1,4 @@
-//! The question that a node asks before it founds a journal.
+//! The check that a node makes before it creates a new journal.
 
 use std::fmt;
 

@@ -1,5 +1,4 @@
-//! Owns the effects that wait for an entry. They go in one by one; entries come out, and are appended to the log in
-//! order.
+//! Groups the waiting effects into entries, and appends those to the log in order.
 
 mod returning;
 mod yielding;

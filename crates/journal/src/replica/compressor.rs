@@ -1,5 +1,5 @@
-//! Compresses the sealed segments that checkpoints have not: those from before engine version 6, and those that were
-//! filled in small steps. That changes no record, so it needs no plan and no checkpoint.
+//! Compresses the sealed segments that no checkpoint has compressed: those from before engine version 6, and those that
+//! were filled in small steps. That changes no record, so it needs no plan and no checkpoint.
 
 use std::sync::Arc;
 use std::time::Duration;

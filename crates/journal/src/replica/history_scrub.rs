@@ -1,4 +1,4 @@
-//! Finds corruption in the history, on any log, and names it until it is cured.
+//! Finds corruption in the history, on any log, and reports it until it is repaired.
 //!
 //! A failed read only reports a segment: the disk may have failed once, or a compaction may have removed the file. The
 //! replica is degraded once the scrub cannot read the current file either.

@@ -1,3 +1,5 @@
+//! Implements `Journal` for a replica.
+
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, Remembered, RememberedKeys};
 use catga_host::{BoxFuture, timeout};
 use catga_vocabulary::{

@@ -1,4 +1,4 @@
-//! Repeats a failed removal of old files. An idle node writes no checkpoint, which would do that.
+//! Retries a failed removal of old files. A checkpoint would retry it too, but an idle node writes none.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -155,7 +155,8 @@ impl Collection {
 }
 
 catga_host::format_as!(
-    Display for Collection, |collection| "the collection {} at {}", collection.name, collection.connections.server.location
+    Display for Collection,
+    |collection| "the collection {} at {}", collection.name, collection.connections.server.location
 );
 
 pub(super) fn binary(bytes: &Bytes) -> Bson {

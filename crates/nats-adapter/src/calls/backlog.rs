@@ -1,4 +1,5 @@
-//! Notices answers that wait for a slow connection. Further calls would run, and their answers would expire unsent.
+//! Detects that answers are queuing behind a slow connection, so that the callee refuses further calls. Those would
+//! run, but their answers would expire before they are sent.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -46,7 +47,7 @@ impl Backlog {
         self.0.has_answers.notify_one();
     }
 
-    /// Measures for ever how long the answers wait, by an echo behind them.
+    /// Measures how long answers wait, by sending an echo behind them. It never returns.
     pub(super) async fn watch(&self, link: &Link, application: &str) -> Infallible {
         loop {
             self.0.has_answers.notified().await;

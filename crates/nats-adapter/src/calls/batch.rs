@@ -1,8 +1,8 @@
-//! Lets the calls that are ready at the same time share one message, and their answers too.
+//! Sends calls that are ready at the same time in one message, and their answers too.
 //!
-//! A callee offers batches for each subject separately, since a handler without a `Tx` takes none. The rest of the
-//! transport sees only single requests and responses. `docs/internals/calls.md` has the rules. The port carries one
-//! response for a request, so a batch above it would wait for its slowest call.
+//! A callee offers batches for each subject separately, since a handler without a `Tx` accepts none. The rest of the
+//! transport sees only single requests and responses. Batching is below the port, which has one response for each
+//! request: above it, a batch would wait for its slowest call. `docs/internals/calls.md` has the rules.
 
 mod callee;
 mod caller;

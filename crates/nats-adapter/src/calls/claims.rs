@@ -1,4 +1,4 @@
-//! Carries the claim of a node to all nodes that serve its application, and their answers back.
+//! Sends a node's claim to all nodes that serve its application, and collects their answers.
 
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ type Attempt = Shared<BoxFuture<'static, Result<NatsConnection, (Instant, String
 #[derive(Default)]
 pub(super) struct LazyConnection {
     open: OnceLock<NatsConnection>,
-    /// The latest one. It goes on when its users give up, since their deadlines may all be shorter than it takes.
+    /// The latest attempt. It continues when its users give up, since it may take longer than all their deadlines.
     attempt: Mutex<Option<Attempt>>,
     failure: Mutex<Option<String>>,
 }
@@ -32,7 +32,7 @@ impl LazyConnection {
         self.open.get()
     }
 
-    /// Why the last attempt that has failed did so.
+    /// The error of the last failed attempt.
     pub(super) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
     }

@@ -1,7 +1,7 @@
-//! Lets a caller choose the node of its callee, since a queue group gives a frozen node its share for minutes.
+//! Lets a caller choose the node of its callee, since a queue group keeps sending calls to a frozen node for minutes.
 //!
-//! It owns the address of each node, the pings that find them, and the permits by which the permissions of the server
-//! hold there too. `docs/internals/calls.md` has the rules.
+//! Each node has an address of its own, and callers find the nodes by pings. A caller needs a permit for those
+//! addresses, so that the server's permissions apply there too. `docs/internals/calls.md` has the rules.
 
 mod callee;
 mod caller;

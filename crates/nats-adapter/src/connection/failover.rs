@@ -1,4 +1,5 @@
-//! Leaves a frozen server of a cluster for one that answers. The client library takes many seconds for each of the two.
+//! Switches from a frozen server of a cluster to one that answers. The client library takes many seconds to detect the
+//! first, and to find the second.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;

@@ -142,7 +142,7 @@ impl Link {
         sent.map_err(|error| RequestError::NotSent(error.to_string()))?;
         let echoed = tokio::select! {
             echo = pending.response() => echo.map(drop).ok_or(RequestError::Disconnected),
-            _ = denials.wait_for(|denials| denials.of_subscription().is_some() || denials.has_named(&subject)) => Ok(()),
+            _ = denials.wait_for(|seen| seen.of_subscription().is_some() || seen.has_named(&subject)) => Ok(()),
         };
         // With `allow_responses` the server denies the echo, which is no problem.
         self.forget_denial_of(&subject);

@@ -1,6 +1,6 @@
 //! What an inbox has last seen in its database: the newest step, and the newest rows that it has acknowledged.
 //!
-//! A failover loses the last commits, so these are the first to go. The journal stores them as a text of two lines,
+//! A failover loses the last commits, and so these first. The journal stores them as a text of two lines,
 //! which only PostgreSQL reads.
 
 use std::collections::BTreeMap;

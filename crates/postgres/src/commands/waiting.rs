@@ -1,4 +1,5 @@
-//! The rows that wait for another release of the program. They stay in `catga.commands`, and each poll passes them.
+//! Tracks the rows that wait for another release of the program. They stay in `catga.commands`, and each poll skips
+//! them.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};

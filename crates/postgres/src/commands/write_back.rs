@@ -1,4 +1,4 @@
-//! How a node learns that a database has gone back in time, or is a copy.
+//! Detects that a database has gone back in time, or is a copy.
 //!
 //! Before a node writes lost records back, it notes the time in the comment of their table. A comment needs no change
 //! of a schema, and the inbox can read it even if its role has no rights on the journal.

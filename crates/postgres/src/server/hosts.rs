@@ -1,4 +1,4 @@
-//! Tries the hosts of a connection string in turn, each within a limit, and keeps the error that says most.
+//! Tries the hosts of a connection string in turn, each with a timeout, and keeps the most informative error.
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
-//! Tells the primaries of a URL apart. After a failover, the former primary accepts writes again once its machine
-//! restarts, and nodes that used both would keep two journals.
+//! Detects that the hosts of a URL have more than one primary. After a failover, the former primary accepts writes
+//! again once its machine restarts, and nodes that used both would keep two journals.
 
 use super::ConnectError;
 use crate::session::Session;

@@ -1,4 +1,4 @@
-//! Keeps named statements from a pooler, which gives each transaction another connection to the server.
+//! Replaces named statements by the unnamed one, for a pooler that gives each transaction another connection.
 //!
 //! The driver names what it prepares, also its own lookups of types such as enums, and has no option against that. So
 //! its messages are rewritten: each execution parses its statement again, as the unnamed one
@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use bytes::{BufMut, BytesMut};
 
-/// The statements that the driver takes for prepared.
+/// The statements that the driver believes to be prepared.
 #[derive(Default)]
 pub(super) struct Statements {
     /// The rest of the message `Parse` of each name.

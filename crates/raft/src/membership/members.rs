@@ -1,3 +1,5 @@
+//! Lists the members as this node sees them, and starts changes of the membership.
+
 use std::time::Duration;
 
 use catga_host::{BoxFuture, Host};

@@ -1,3 +1,5 @@
+//! Transfers the leadership to another voter, and waits until that voter leads.
+
 use std::time::Duration;
 
 use catga_vocabulary::{Fault, FaultCode, NodeName};

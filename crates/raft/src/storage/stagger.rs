@@ -1,4 +1,4 @@
-//! Keeps the checkpoints of members apart.
+//! Staggers the checkpoints of members.
 //!
 //! All members apply the same bytes. With one pace, they would all write their checkpoints at the same moment, and no
 //! quorum would have a quiet disk.

@@ -1,5 +1,5 @@
-//! Notices a node of this application that runs on another journal, as when its address of the store has a mistake and
-//! both have started without seeing each other.
+//! Detects a node of this application that runs on another journal, as when its address of the store is wrong and both
+//! nodes have started without seeing each other.
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use catga_vocabulary::NodeName;
 use super::{Server, State, tape};
 use crate::{CheckpointTable, StoreError};
 
-/// Its reads block in a real store, so they take no simulated time.
+/// A checkpoint table in memory. Reads block in a real store, so they take no simulated time.
 #[derive(Debug)]
 pub(super) struct SimulatedTable {
     pub(super) server: Server,

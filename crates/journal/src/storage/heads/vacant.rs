@@ -1,5 +1,5 @@
-//! Spares new streams their lookups in the index. Ids mostly rise with time, so the name of a new stream follows all
-//! names of its category there.
+//! Skips the index lookup for new streams. Ids mostly rise with time, so the name of a new stream sorts after all names
+//! of its category in the index.
 
 use catga_vocabulary::StreamName;
 

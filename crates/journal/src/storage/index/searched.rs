@@ -1,4 +1,4 @@
-//! Selects the tables whose merge the readers of ranges have paid for.
+//! Selects tables to merge because range reads spend too much time on them.
 //!
 //! No filter helps a range, so it is searched in each table. A feed of 50 authors thus reads 400 blocks from eight
 //! tables, and 50 from one. The newest tables are merged once the searches that this would have saved have cost as much

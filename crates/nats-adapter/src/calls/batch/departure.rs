@@ -1,4 +1,4 @@
-//! Decides when the calls or the answers that have gathered are sent.
+//! Decides when a batch of calls or answers is sent.
 //!
 //! They come in bursts, since one log entry completes many commands. The thread of the connection would wake for the
 //! first of a burst, and send it alone. So a task of the host wakes it, after it has yielded to the rest of the burst.

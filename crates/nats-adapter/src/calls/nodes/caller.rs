@@ -1,4 +1,4 @@
-//! Pings the nodes of each callee, and proves to them which messages this caller may send.
+//! Pings the nodes of each callee, and gets permits by proving on which subjects this caller may publish.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,12 +32,12 @@ const FURTHER_WAIT: Duration = Duration::from_millis(20);
 pub(in crate::calls) struct Callees {
     link: Link,
     application: String,
-    /// That of the connection's thread, which no handler blocks.
+    /// The host of the connection's thread, which no handler blocks.
     host: Arc<dyn Host>,
     /// The subject of the answers to pings, with the callee in place of its `*`.
     inbox: String,
     rosters: Mutex<HashMap<String, Arc<Roster>>>,
-    /// By subject. Concurrent calls wait for the same one.
+    /// The proof for each subject. Concurrent calls wait for the same proof.
     proofs: Mutex<HashMap<String, Arc<OnceCell<Proof>>>>,
 }
 

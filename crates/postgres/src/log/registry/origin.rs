@@ -1,5 +1,5 @@
-//! Tells the registrations of this table on this server from those that a dump or a snapshot has brought along. A node
-//! on the copy would otherwise join the nodes of the original, whose secret it has too.
+//! Distinguishes live registrations from those that were copied with a dump or a snapshot. A node on the copy would
+//! otherwise join the nodes of the original, whose secret it has too.
 //!
 //! The upper half of the column `renewals` is a *mark* of the table and the server. A further column would need the
 //! owner of the table and a lock that waits for each `pg_dump`, and would vanish with the restore of an older dump.

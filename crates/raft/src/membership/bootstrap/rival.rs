@@ -1,4 +1,4 @@
-//! Keeps two members from serving a journal each, as after a restore on each of their machines.
+//! Prevents two members from each serving a journal of its own, as after a restore on both of their machines.
 //!
 //! A node that is alone in its journal asks the configured members before it serves. It answers them before it asks, so
 //! of two that reach each other, at least one notices. That one marks its directory: it would otherwise serve as soon as

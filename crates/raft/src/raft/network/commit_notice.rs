@@ -1,4 +1,4 @@
-//! Lets the next entries tell a follower about a commit, in place of a message of its own.
+//! Sends a commit to a follower with the next entries, instead of in a separate message.
 //!
 //! Such messages are half of all that a busy leader sends. They also make followers apply an entry just when the
 //! leader applies it and runs the next handlers. With the next entries, followers apply it while they wait for a sync.

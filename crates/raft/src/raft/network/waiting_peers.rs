@@ -1,4 +1,4 @@
-//! The followers that the leader knows to wait for its entries and commits.
+//! Tracks which followers are waiting for the leader's entries and commits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The restores that have led to a journal, by which its backups and erasures are told from those of other services.
+//! Lists the restores that have led to a journal. They distinguish its backups and erasures from those of other
+//! services.
 
 use catga_vocabulary::{Fault, FaultCode, StreamName};
 use prost::Message;

@@ -1,3 +1,5 @@
+//! Lists, reads and verifies the manifests and pieces in one directory or bucket of backups.
+
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! What a directory of backups shows about the journal that may serve beside it.
+//! Reads a directory of backups, to check that a journal continues them before it serves.
 //!
 //! Two small objects add the decisions of operators to the backups. `decisions` says which journals a restore has
 //! replaced, and which backup a journal may lack. `found-anyway` exists while nodes start with that option.
