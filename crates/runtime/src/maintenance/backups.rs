@@ -38,6 +38,7 @@ use self::refusal::{Refusal, unrelated};
 pub(crate) use self::schedule::BackupSchedule;
 use self::timer::BackupTimer;
 use super::people::{LaterErasures, with_erased};
+use crate::base::context::NodeContext;
 use crate::base::metrics::{Metrics, gauge_value};
 use crate::calls::ImportRecord;
 use crate::command::Commands;
@@ -285,7 +286,7 @@ impl BackupMaker {
 /// Adds the options of the next backup to `into`.
 async fn prepare(commands: &Arc<Commands>, into: Backups) -> Result<Backups, BackupError> {
     let node = &commands.node;
-    let mut into = keep_all_while_module_moves(commands, into).await;
+    let mut into = keep_all_while_module_moves(node, into).await;
     // A damaged index must not prevent a backup.
     let ancestry = Ancestry::read(&*node.journal).await.ok();
     into = into.of_family(ancestry.map(|ancestry| ancestry.family()));
@@ -335,17 +336,17 @@ async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
     if commands.node.supervisor.is_in_safe_mode() || commands.pauses.is_held() {
         return Ok(true);
     }
-    awaits_first_resume(commands).await
+    awaits_first_resume(&commands.node).await
 }
 
 /// True if this journal may be a copy that has the incarnation of its original, as one from a dump of the database.
 /// Its backups and erasures would pass for the original's, so it adds none unasked.
 pub(super) async fn may_pass_for_original(commands: &Commands) -> Result<bool, Fault> {
-    Ok(may_be_copy(commands).await? && !awaits_first_resume(commands).await?)
+    Ok(may_be_copy(commands).await? && !awaits_first_resume(&commands.node).await?)
 }
 
-async fn awaits_first_resume(commands: &Commands) -> Result<bool, Fault> {
-    let journal = &*commands.node.journal;
+async fn awaits_first_resume(node: &NodeContext) -> Result<bool, Fault> {
+    let journal = &*node.journal;
     let is_restored = !Lineage::read(journal).await?.restores().is_empty();
     Ok(is_restored && !is_resumed(journal).await?)
 }
@@ -354,9 +355,9 @@ async fn awaits_first_resume(commands: &Commands) -> Result<bool, Fault> {
 ///
 /// The new application starts from the backup that `imports hand-over` has made, and no other backup has the work items
 /// of the module. So that backup must stay until the new application has answered.
-async fn keep_all_while_module_moves(commands: &Commands, into: Backups) -> Backups {
+async fn keep_all_while_module_moves(node: &NodeContext, into: Backups) -> Backups {
     // A damaged index must not prevent a backup. Keeping all backups is the safe choice then.
-    let Ok(imports) = ImportRecord::all(&*commands.node.journal).await else {
+    let Ok(imports) = ImportRecord::all(&*node.journal).await else {
         tracing::warn!(
             "this backup removes no older one, since the records of imports cannot be read"
         );

@@ -217,7 +217,7 @@ impl Retention {
         let read_at_ms = commands.balancer.journal_time_ms();
         let mut due = DueSummary { read_at_ms, ..DueSummary::default() };
 
-        let mut entries = queues.due(commands, read_at_ms);
+        let mut entries = queues.due(&commands.node, read_at_ms);
         while let Some(entry) = entries.next().await? {
             due.count = due.count.saturating_add(1);
             due.last_offset = due.last_offset.max(entry.offset);
@@ -247,7 +247,7 @@ impl Retention {
         // that have become due since.
         let checked_at_ms = own_progress.at_ms;
 
-        let mut entries = queues.due(commands, checked_at_ms);
+        let mut entries = queues.due(&commands.node, checked_at_ms);
         let mut batch = ForgetBatch::default();
         let mut blocked = 0_u32;
         let mut overdue = 0_u64;

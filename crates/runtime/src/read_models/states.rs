@@ -147,7 +147,7 @@ impl<A: Aggregate> States<A> {
         // The first condition is constant, so that a program without indexes does not contain their code.
         if const { A::INDEXING.is_some() }
             && let Some(indexer) = &self.source.declared.indexer
-            && let Some(state) = indexer.stored_state(commands, &stream, &caller.scope).await
+            && let Some(state) = indexer.stored_state(&commands.node, &stream, &caller.scope).await
         {
             return Ok(Some(typed(state)));
         }

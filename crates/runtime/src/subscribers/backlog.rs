@@ -12,7 +12,7 @@ use catga_vocabulary::{Fault, Offset, Timestamp};
 
 use super::Subscription;
 use super::delivery::target::SubscriptionTarget;
-use crate::command::Commands;
+use crate::base::context::NodeContext;
 
 /// The shortest time between two looks.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,9 +40,9 @@ impl Backlog {
 }
 
 /// Keeps the [`Backlog`] of each subscription current, until the journal closes.
-pub(super) async fn follow(commands: Arc<Commands>, subscriptions: Vec<Arc<Subscription>>) {
-    let host = &*commands.node.host;
-    let journal = &*commands.node.journal;
+pub(super) async fn follow(node: Arc<NodeContext>, subscriptions: Vec<Arc<Subscription>>) {
+    let host = &*node.host;
+    let journal = &*node.journal;
     let mut patience = LOOK_INTERVAL;
     loop {
         host.sleep(LOOK_INTERVAL).await;

@@ -29,6 +29,7 @@ use super::delivery::window::Concurrency;
 use super::each_node::node_cursor::NodeCursor;
 use super::each_node::node_subscriber::NodeSubscriber;
 use super::renames::awaited_events::AllEvents;
+use crate::base::context::NodeContext;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
 use crate::command::lineage::Lineage;
@@ -223,12 +224,12 @@ impl Subscription {
     ///
     /// An inbox's intake, which consumes the broker's messages, has a separate handle. Otherwise progress with the
     /// inbox's dead letters would hide a stalled intake.
-    pub(super) fn work(&self, commands: &Commands) -> Work {
+    pub(super) fn work(&self, node: &NodeContext) -> Work {
         let kind = match self.target {
             SubscriptionTarget::Outbox(_) => WorkKind::Outbox,
             _ => WorkKind::Subscriber,
         };
-        commands.node.supervisor.work(kind, self.name)
+        node.supervisor.work(kind, self.name)
     }
 
     /// The incarnation of the journal in which `event` was recorded. Each restore from a backup begins a new

@@ -113,14 +113,14 @@ impl Subscriptions {
         let mut tasks: Vec<_> = self.all.iter().map(spawn).collect();
 
         let cluster_wide = self.cluster_wide().cloned().collect();
-        let follow_foreign = self.foreign.clone().follow(commands.clone(), cluster_wide);
+        let follow_foreign = self.foreign.clone().follow(commands.node.clone(), cluster_wide);
         tasks.push(host.spawn("foreign-cursors", Box::pin(follow_foreign)));
 
         let pauses = follow_pauses(commands.clone(), self.all.clone());
         tasks.push(host.spawn("pauses", Box::pin(pauses)));
 
         if !self.all.is_empty() {
-            let follow_backlogs = backlog::follow(commands.clone(), self.all.clone());
+            let follow_backlogs = backlog::follow(commands.node.clone(), self.all.clone());
             tasks.push(host.spawn("backlogs", Box::pin(follow_backlogs)));
         }
 

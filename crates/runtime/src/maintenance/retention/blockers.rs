@@ -62,7 +62,7 @@ impl Blockers {
         let mut reports_unchanged = Writes::default();
         for member in cluster.iter().filter(|member| member.name != node.name) {
             let (offset, progress) =
-                ReaderProgress::reported_by(commands, member.name.as_str()).await?;
+                ReaderProgress::reported_by(&commands.node, member.name.as_str()).await?;
             reports_unchanged.require(report_key(member.name.as_str()), offset);
             members.push(MemberProgress { name: member.name.to_string(), progress });
         }

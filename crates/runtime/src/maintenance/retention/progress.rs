@@ -8,6 +8,7 @@ use catga_vocabulary::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::DueSummary;
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
@@ -68,17 +69,17 @@ impl ReaderProgress {
     /// Returns the offset at which `node` wrote its last report, and that report. If `node` has no report, returns
     /// `None` and a report of zero progress.
     pub(super) async fn reported_by(
-        commands: &Commands,
-        node: &str,
+        node: &NodeContext,
+        member: &str,
     ) -> Result<(Option<Offset>, Self), Fault> {
-        let (offset, report) = read(&*commands.node.journal, &report_key(node)).await?.unzip();
+        let (offset, report) = read(&*node.journal, &report_key(member)).await?.unzip();
         Ok((offset, report.unwrap_or_default()))
     }
 
     /// Records this progress as the report of this node, unless the leader would learn nothing from it.
     pub(super) async fn report(&self, commands: &Commands, due: DueSummary) -> Result<(), Fault> {
         let node = commands.node.name.as_str();
-        let (_offset, last_report) = Self::reported_by(commands, node).await?;
+        let (_offset, last_report) = Self::reported_by(&commands.node, node).await?;
         let covers_due_entries = last_report.at_ms >= due.last_due_ms;
         if covers_due_entries && self.equals_except_for_time(&last_report) {
             return Ok(());

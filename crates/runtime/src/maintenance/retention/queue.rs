@@ -11,6 +11,7 @@ use catga_engine::RecordHead;
 use catga_journal::{Journal, RecordWatch};
 use catga_vocabulary::{Fault, Offset, StreamName};
 
+use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::command::Commands;
 use crate::command::streams::retention_queue::{EntryKey, RetentionQueue};
@@ -37,7 +38,7 @@ impl RetentionEntry {
     /// Returns the entry that the record `key` stands for; `None` if `key` is not a valid key of `queue`.
     fn parse(
         queue: RetentionQueue,
-        commands: &Commands,
+        node: &NodeContext,
         key: StreamName,
         head: &RecordHead,
     ) -> Option<Self> {
@@ -47,7 +48,7 @@ impl RetentionEntry {
             RetentionQueue::Streams => 0,
             // The time in the key is when the saga ended, so the retention period must be added.
             RetentionQueue::Sagas => {
-                u64::try_from(commands.node.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
+                u64::try_from(node.limits.ended_sagas.as_millis()).unwrap_or(u64::MAX)
             }
         };
         let stream = StreamName::from_stored(stream);
@@ -98,7 +99,7 @@ impl RetentionQueues {
 
             // Pass `u64::MAX` as the time, to get the first entry even if it is not due yet.
             let cursor = QueueCursor { queue: front.queue, from };
-            let mut entries = DueEntries::new(commands, vec![cursor], u64::MAX);
+            let mut entries = DueEntries::new(&commands.node, vec![cursor], u64::MAX);
             let first = entries.next().await?;
             front.key = first.as_ref().map(|entry| entry.key.to_string());
             if let Some(RetentionEntry { due_ms, .. }) = first {
@@ -112,19 +113,19 @@ impl RetentionQueues {
 
     /// Returns the entries that are due at the journal time `at_ms`. The read begins at the keys that the last call of
     /// [`time_until_due`](Self::time_until_due) has found.
-    pub(super) fn due<'a>(&self, commands: &'a Commands, at_ms: u64) -> DueEntries<'a> {
+    pub(super) fn due<'a>(&self, node: &'a NodeContext, at_ms: u64) -> DueEntries<'a> {
         let cursors = self.fronts.iter().filter_map(|front| {
             let from = front.key.clone()?;
             Some(QueueCursor { queue: front.queue, from })
         });
-        DueEntries::new(commands, cursors.collect(), at_ms)
+        DueEntries::new(node, cursors.collect(), at_ms)
     }
 }
 
 /// An asynchronous iterator over due entries. It reads one queue after the other, and lets other tasks run between two
 /// pages of a queue.
 pub(super) struct DueEntries<'a> {
-    commands: &'a Commands,
+    node: &'a NodeContext,
     /// The journal time by which an entry must be due.
     at_ms: u64,
     /// A cursor for each queue that may have more due entries.
@@ -141,8 +142,8 @@ struct QueueCursor {
 }
 
 impl<'a> DueEntries<'a> {
-    fn new(commands: &'a Commands, cursors: Vec<QueueCursor>, at_ms: u64) -> Self {
-        Self { commands, at_ms, cursors, page: Vec::new().into_iter() }
+    fn new(node: &'a NodeContext, cursors: Vec<QueueCursor>, at_ms: u64) -> Self {
+        Self { node, at_ms, cursors, page: Vec::new().into_iter() }
     }
 
     /// Returns the next due entry; `None` once no queue has another one.
@@ -153,10 +154,10 @@ impl<'a> DueEntries<'a> {
             }
             let Some(QueueCursor { queue, from }) = self.cursors.pop() else { return Ok(None) };
 
-            let page = self.commands.node.journal.records(queue.prefix(), &from, PAGE).await?;
+            let page = self.node.journal.records(queue.prefix(), &from, PAGE).await?;
             let records = page.records.into_iter();
             let mut entries: Vec<_> = records
-                .filter_map(|(key, head)| RetentionEntry::parse(queue, self.commands, key, &head))
+                .filter_map(|(key, head)| RetentionEntry::parse(queue, self.node, key, &head))
                 .collect();
             let due_count = entries.partition_point(|entry| entry.due_ms <= self.at_ms);
 

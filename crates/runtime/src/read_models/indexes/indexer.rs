@@ -141,7 +141,7 @@ impl Indexer {
                 };
             work.recovered();
             self.generations.lock().building = Some(own.clone());
-            let saves = own.spawn_saves(self.dir.get(), &commands);
+            let saves = own.spawn_saves(self.dir.get(), &commands.node);
 
             if let Some(inherited) = &inherited {
                 self.serve_inherited(inherited, &own, needed, &commands).await;
@@ -154,7 +154,7 @@ impl Indexer {
             if !own.is_retired() {
                 self.switch_to(&own);
                 if let Some(inherited) = &inherited {
-                    self.remove(inherited, &commands, &work).await;
+                    self.remove(inherited, &commands.node, &work).await;
                 }
                 Folder::new(&own, &commands).follow(&self.gate).await;
             }
@@ -165,7 +165,7 @@ impl Indexer {
                 inherited.retire();
                 inherited.store.wait_for_save().await;
             }
-            self.remove(&own, &commands, &work).await;
+            self.remove(&own, &commands.node, &work).await;
             needed = self.needed_after(&own, needed);
             host.sleep(REBUILD_BACKOFF.longest(damaged_rounds)).await;
             damaged_rounds += 1;
@@ -206,7 +206,7 @@ impl Indexer {
         needed: u64,
         commands: &Arc<Commands>,
     ) {
-        let _saves = inherited.spawn_saves(self.dir.get(), commands);
+        let _saves = inherited.spawn_saves(self.dir.get(), &commands.node);
         Folder::new(inherited, commands).catch_up().await;
         self.switch_to(inherited);
 
@@ -260,14 +260,14 @@ impl Indexer {
     }
 
     /// Retires `generation`, and removes its files.
-    async fn remove(&self, generation: &Generation, commands: &Commands, work: &Work) {
+    async fn remove(&self, generation: &Generation, node: &NodeContext, work: &Work) {
         generation.retire();
         while let Err(error) = generation.store.clear().await {
             // The next start removes an inherited store too, so the new generation must not wait for that.
             if generation.is_inherited {
                 return tracing::warn!(%error, "cannot remove former indexes");
             }
-            commands.node.host.sleep(work.failed(&error)).await;
+            node.host.sleep(work.failed(&error)).await;
         }
     }
 

@@ -28,6 +28,7 @@ use super::Indexer;
 use super::definition::AnyState;
 use super::generation::Generation;
 use super::layout::{self, CREATED, NO_TENANT};
+use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
@@ -96,11 +97,11 @@ impl Indexer {
     /// folds the stream, so this never waits for the indexes.
     pub(crate) async fn stored_state(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         stream: &StreamName,
         scope: &TenantScope,
     ) -> Option<AnyState> {
-        let journal = &commands.node.journal;
+        let journal = &node.journal;
         let applied = journal.applied().get();
         let generation = self.serving().filter(|serving| !serving.is_inherited)?;
         let snapshot = generation.store.snapshot();
@@ -235,7 +236,7 @@ impl Source {
     /// The state of the current match, and the size in which it is stored.
     async fn state(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         matches: &Matches<'_>,
     ) -> Result<(AnyState, usize), Fault> {
         let (key, in_entry) = layout::split_value(&matches.current.stream);
@@ -250,7 +251,7 @@ impl Source {
 
         let record = self.generation.decode_record(&self.snapshot, bytes)?;
         let stream = self.generation.definition.stream_of(key);
-        match self.generation.state_of(&*commands.node.journal, &stream, &record).await {
+        match self.generation.state_of(&*node.journal, &stream, &record).await {
             Ok(state) => Ok((state, record.state_bytes())),
             Err(StateError::Fault(fault)) => Err(fault),
             // The stream has ended or begun again since the snapshot, and its events are forgotten already.
@@ -292,7 +293,7 @@ impl Reader<'_> {
 
     pub(crate) async fn sum(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         summand: Summand<'_>,
     ) -> Result<i128, Fault> {
         let mut matches = self.whole().matches().await?;
@@ -307,7 +308,7 @@ impl Reader<'_> {
                     if states.is_multiple_of(STATES_PER_TURN) {
                         yield_now().await;
                     }
-                    number_of(&self.source.state(commands, &matches).await?.0)
+                    number_of(&self.source.state(node, &matches).await?.0)
                 }
             };
             sum = number.and_then(|number| sum.checked_add(number)).ok_or_else(sum_overflows)?;
@@ -337,11 +338,11 @@ impl Reader<'_> {
     /// Reads the states next to the cursor `after`, or else the first ones. A cursor can only narrow the selection.
     pub(crate) async fn page(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         after: Option<&str>,
         limit: ReadLimit,
     ) -> Result<TwoWayPaged<AnyState>, Fault> {
-        let cursors = self.cursors(commands);
+        let cursors = self.cursors(node);
         let cursor = after.map(|text| cursors.read(text)).transpose()?;
         let mut scope = self.whole();
         scope.wanted = (limit.states as u64).saturating_add(1);
@@ -354,13 +355,13 @@ impl Reader<'_> {
             None => scope.skip = self.selection.skip,
         }
         let matches = scope.matches().await?;
-        let first_try = self.run(commands, matches, limit).await;
+        let first_try = self.run(node, matches, limit).await;
         let run = match first_try {
             // The plan has assumed evenly spread matches, but they may all lie at the far end of the walk.
             Err(fault) if fault.code() == FaultCode::AnswerTooLarge => {
                 scope.wanted = u64::MAX;
                 let Some(gathered) = scope.gathered().await? else { return Err(fault) };
-                self.run(commands, gathered, limit).await?
+                self.run(node, gathered, limit).await?
             }
             other => other?,
         };
@@ -382,7 +383,7 @@ impl Reader<'_> {
 
     async fn run(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         mut matches: Matches<'_>,
         limit: ReadLimit,
     ) -> Result<Run, Fault> {
@@ -408,7 +409,7 @@ impl Reader<'_> {
             }
 
             let entry = &matches.current;
-            let (state, stored_bytes) = self.source.state(commands, &matches).await?;
+            let (state, stored_bytes) = self.source.state(node, &matches).await?;
             run.states.push(state);
             bytes += stored_bytes;
             run.first.get_or_insert_with(|| entry.place.clone());
@@ -421,15 +422,15 @@ impl Reader<'_> {
     }
 
     /// A cursor has no meaning in the journal of another shard, or after a change of the index method.
-    fn cursors(&self, commands: &Commands) -> Cursors<'_> {
+    fn cursors(&self, node: &NodeContext) -> Cursors<'_> {
         let definition = &self.source.generation.definition;
-        let mut order = format!("{} {} ", commands.node.journal.incarnation(), definition.category);
+        let mut order = format!("{} {} ", node.journal.incarnation(), definition.category);
         let mut methods = definition.indexing.methods.iter();
         if let Some(method) = methods.find(|method| Some(method.name) == self.selection.index) {
             let _ = write!(order, "{} ", method.source_hash);
             (method.describe)(&mut order);
         }
-        let wall_ms = commands.node.host.wall_ms();
+        let wall_ms = node.host.wall_ms();
         Cursors::new(&self.source, self.selection, &self.range, order, wall_ms)
     }
 }

@@ -14,10 +14,10 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use super::generation::Generation;
+use crate::base::context::NodeContext;
 use crate::base::named_files::NamedFiles;
 use crate::base::stamp::stamp;
 use crate::base::supervisor::WorkKind;
-use crate::command::Commands;
 
 /// The store is saved once this many bytes are only in memory.
 const SAVE_BYTES: usize = 4 << 20;
@@ -111,14 +111,13 @@ impl Generation {
     pub(super) fn spawn_saves(
         self: &Arc<Self>,
         dir: Option<&NamedFiles>,
-        commands: &Arc<Commands>,
+        node: &Arc<NodeContext>,
     ) -> Option<AbortOnDrop> {
-        let saves = Arc::clone(self).run_saves(dir?.clone(), Arc::clone(commands));
-        Some(AbortOnDrop(commands.node.host.spawn_behind("index files", Box::pin(saves))))
+        let saves = Arc::clone(self).run_saves(dir?.clone(), Arc::clone(node));
+        Some(AbortOnDrop(node.host.spawn_behind("index files", Box::pin(saves))))
     }
 
-    async fn run_saves(self: Arc<Self>, dir: NamedFiles, commands: Arc<Commands>) {
-        let node = &commands.node;
+    async fn run_saves(self: Arc<Self>, dir: NamedFiles, node: Arc<NodeContext>) {
         let name = format!("{}.files", self.definition.indexing.name);
         let work = node.supervisor.work(WorkKind::Projection, &name);
         loop {

@@ -23,6 +23,7 @@ use prost::Message;
 
 use super::definition::Definition;
 use super::generation::Generation;
+use crate::base::context::NodeContext;
 use crate::base::named_files::NamedFiles;
 use crate::base::stamp::has_history;
 use crate::command::Commands;
@@ -81,8 +82,8 @@ pub(super) async fn open(
         is_building: true,
         ..Origin::default()
     };
-    let first = Slot::open(dir, definition, 0, &origin, commands).await?;
-    let second = Slot::open(dir, definition, 1, &origin, commands).await?;
+    let first = Slot::open(dir, definition, 0, &origin, node).await?;
+    let second = Slot::open(dir, definition, 1, &origin, node).await?;
 
     // Without a store of this executable, the one that is further ahead is inherited, and the other makes room.
     let is_first_own = first.is_own || (!second.is_own && first.usable_upto <= second.usable_upto);
@@ -148,22 +149,17 @@ impl Slot {
         definition: &Definition,
         number: u8,
         wanted: &Origin,
-        commands: &Commands,
+        node: &NodeContext,
     ) -> Result<Self, SegmentError> {
         let path = slot(dir, definition.category, number);
-        let cache = Arc::clone(commands.node.index_blocks.get_or_init(Arc::default));
+        let cache = Arc::clone(node.index_blocks.get_or_init(Arc::default));
         let (store, note) = OrderedStore::open(Arc::clone(&dir.files), path, cache)?;
         let offset = store.snapshot().offset();
         let found = note.and_then(|note| Origin::decode(note).ok());
 
         if let Some(found) = found
             && (found.incarnation, found.definition) == (wanted.incarnation, wanted.definition)
-            && has_history(
-                &*commands.node.journal,
-                offset.max(Offset(found.begun_upto)),
-                found.stamp,
-            )
-            .await
+            && has_history(&*node.journal, offset.max(Offset(found.begun_upto)), found.stamp).await
         {
             let is_own =
                 !found.is_inherited && found.build.is_some() && found.build == wanted.build;

@@ -380,7 +380,7 @@ impl UntypedList {
     fn sum<'a>(&'a self, summand: Summand<'a>) -> BoxFuture<'a, Result<i128, Fault>> {
         Box::pin(async move {
             let node = self.source.node.get()?;
-            self.reader(&node).await?.sum(node.commands(), summand).await
+            self.reader(&node).await?.sum(&node.commands().node, summand).await
         })
     }
 
@@ -393,7 +393,7 @@ impl UntypedList {
         let after = after.filter(|cursor| !cursor.is_empty());
         Box::pin(async move {
             let node = self.source.node.get()?;
-            self.reader(&node).await?.page(node.commands(), after, limit).await
+            self.reader(&node).await?.page(&node.commands().node, after, limit).await
         })
     }
 

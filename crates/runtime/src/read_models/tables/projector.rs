@@ -45,6 +45,7 @@ use super::stop::Setback;
 use super::transaction::{Progress, Transaction};
 use super::{TableState, outside_writes};
 use crate::StartFault;
+use crate::base::context::NodeContext;
 use crate::base::misses::MissCheck;
 use crate::base::race::yield_now;
 use crate::command::Commands;
@@ -260,7 +261,7 @@ impl TableProjector {
 
         match outcome {
             WriteOutcome::Folded => Ok(()),
-            WriteOutcome::DatabaseAt(position) => self.follow(position, commands).await,
+            WriteOutcome::DatabaseAt(position) => self.follow(position, &commands.node).await,
         }
     }
 
@@ -388,9 +389,9 @@ impl TableProjector {
 
     /// Continues after `position`, which was just read from the database. Fails with [`Setback::Stop`] if the rows come
     /// from effects that the journal does not have.
-    async fn follow(&mut self, position: Offset, commands: &Commands) -> Result<(), Setback> {
-        let host = &*commands.node.host;
-        let journal = &*commands.node.journal;
+    async fn follow(&mut self, position: Offset, node: &NodeContext) -> Result<(), Setback> {
+        let host = &*node.host;
+        let journal = &*node.journal;
         let mut notes = Notes::read(&*self.store, position, &self.table.dead_letters()).await?;
 
         // Wait until this node's journal has caught up with the rows, since only then can the two be compared. The node
@@ -405,7 +406,7 @@ impl TableProjector {
             // the leader's head; the check below then fails if the effects are still missing.
             Err(_) => {
                 let head = journal.head(ReadLevel::Linearizable);
-                let head = timeout(host, commands.node.limits.deadline, head).await;
+                let head = timeout(host, node.limits.deadline, head).await;
                 if !matches!(head, Ok(Ok(_))) {
                     self.advance_while_cut_off(&notes, journal);
                     let why = "its rows are ahead of this node's journal, and no leader confirms the head";

@@ -66,7 +66,7 @@ impl Owner {
         head_at_start: Offset,
     ) {
         let mut owner = Self {
-            work: subscription.work(&commands),
+            work: subscription.work(&commands.node),
             subscription,
             commands,
             former_names: Arc::default(),

@@ -123,7 +123,7 @@ pub(super) async fn handle_with_tx(
         // The earlier turns have recorded events too.
         wanted = wanted.max(commands.node.journal.applied().get());
     }
-    subscription.catch_up(commands, work, wanted, &rerun).await?;
+    subscription.catch_up(&commands.node, work, wanted, &rerun).await?;
 
     let id_key = commands.secrets.for_delivery(event.meta.position.offset).await?;
     let id_check = commands.node.ids_of_delivery(event.meta.position.offset).await?;

@@ -46,7 +46,7 @@ impl Subscription {
         // Wait until the views that the subscriber reads have folded this event.
         let offset = event.meta.position.offset;
         if !self.views.are_at(offset) {
-            Box::pin(self.catch_up(commands, work, offset, &Rerun::default())).await?;
+            Box::pin(self.catch_up(&commands.node, work, offset, &Rerun::default())).await?;
         }
 
         let is_unchecked = !has_checked_databases(commands).await;
@@ -108,13 +108,13 @@ impl Subscription {
     /// After a conflict, the wait also includes the views of other services that the previous run may have read.
     pub(super) async fn catch_up(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         work: &Work,
         wanted: Offset,
         rerun: &Rerun,
     ) -> Result<(), DeliveryError> {
         let reached = async {
-            if !self.views.reach_after(commands.node.journal.applied(), wanted).await {
+            if !self.views.reach_after(node.journal.applied(), wanted).await {
                 return false;
             }
             if rerun.had_tags {
@@ -126,8 +126,8 @@ impl Subscription {
             true
         };
 
-        let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
-        if commands.node.deadlines.by(until, reached).await == Ok(true) {
+        let until = node.host.now().saturating_add(node.limits.visible_wait);
+        if node.deadlines.by(until, reached).await == Ok(true) {
             return Ok(());
         }
         let message = format!("the views of its service did not reach offset {wanted} in time");

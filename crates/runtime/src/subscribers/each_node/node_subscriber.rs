@@ -43,7 +43,7 @@ impl<'a> NodeSubscriber<'a> {
     /// Delivers events in order until the node drains or the journal closes. `now` is the head of the
     /// journal when the node started.
     pub(crate) async fn run(subscription: &'a Subscription, commands: &'a Commands, now: Offset) {
-        let subscriber = Self { subscription, commands, work: subscription.work(commands) };
+        let subscriber = Self { subscription, commands, work: subscription.work(&commands.node) };
         let Err(Stopped) = subscriber.deliver_until_stopped(now).await;
     }
 

@@ -40,7 +40,7 @@ impl SubscriberAdmin<'_> {
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
             if let Some(files) = self.files_with_cursor_of(name) {
-                return files.remove(self.commands, name, None).await;
+                return files.remove(&self.commands.node, name, None).await;
             }
 
             let mut cursor_at = self.check_ownerless(name).await?;
@@ -83,7 +83,7 @@ impl SubscriberAdmin<'_> {
                         "`{successor}` has `each = \"node\"`, and this node has no ownerless cursor of `{name}`"
                     ))
                 })?;
-                return files.remove(self.commands, name, Some(subscription.clone())).await;
+                return files.remove(&self.commands.node, name, Some(subscription.clone())).await;
             }
 
             let cursor_at = self.check_ownerless(name).await?;

@@ -14,6 +14,7 @@ use catga_journal::Journal;
 use catga_vocabulary::{Each, Fault};
 use parking_lot::Mutex;
 
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::subscribers::cursors::progress::read_queue;
 use crate::subscribers::cursors::records::{PREFIX, RecordKeys};
@@ -50,10 +51,10 @@ impl ForeignCursors {
     /// subscribers with `each = "cluster"`.
     pub(crate) async fn follow(
         self: Arc<Self>,
-        commands: Arc<Commands>,
+        node: Arc<NodeContext>,
         own: Vec<Arc<Subscription>>,
     ) {
-        let watch = commands.node.journal.watch_records(PREFIX);
+        let watch = node.journal.watch_records(PREFIX);
         // The successor in a declared rename is about to take the cursor over, and reports if it cannot.
         let is_own = |name: &str| {
             own.iter().any(|subscription| {
@@ -62,7 +63,7 @@ impl ForeignCursors {
             })
         };
         loop {
-            match read_subscribers_except(&*commands.node.journal, &is_own).await {
+            match read_subscribers_except(&*node.journal, &is_own).await {
                 Ok(foreign) => {
                     *self.subscribers.lock() = foreign;
                     watch.changed().await;
@@ -72,7 +73,7 @@ impl ForeignCursors {
                     tracing::debug!(%fault, "cannot list the cursors of subscribers")
                 }
             }
-            commands.node.host.sleep(READ_INTERVAL).await;
+            node.host.sleep(READ_INTERVAL).await;
         }
     }
 }

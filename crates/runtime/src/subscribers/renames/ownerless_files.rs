@@ -13,8 +13,8 @@ use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use crate::base::context::NodeContext;
 use crate::base::named_files::ReadError;
-use crate::command::Commands;
 use crate::subscribers::each_node::node_cursor::SaveMode;
 use crate::subscribers::{CursorStore, Subscription};
 
@@ -53,13 +53,13 @@ impl OwnerlessFiles {
     /// stores that cursor as its own.
     pub(crate) async fn remove(
         self: &Arc<Self>,
-        commands: &Commands,
+        node: &NodeContext,
         name: &str,
         successor: Option<Arc<Subscription>>,
     ) -> Result<(), Fault> {
         let files = self.clone();
         let name = name.to_owned();
-        let incarnation = commands.node.journal.incarnation();
+        let incarnation = node.journal.incarnation();
         let (sender, receiver) = oneshot::channel();
         let remove = async move {
             let removed = files.remove_blocking(&name, incarnation, successor.as_deref()).await;
@@ -67,7 +67,7 @@ impl OwnerlessFiles {
         };
 
         // File operations block, so they get a thread of their own.
-        commands.node.host.spawn_thread("cursors", Box::pin(remove)).await;
+        node.host.spawn_thread("cursors", Box::pin(remove)).await;
         let removed = receiver.await.unwrap_or_else(|_| Err("the node stops".to_owned()));
         removed.map_err(|why| Fault::new(FaultCode::WrongState, why))
     }

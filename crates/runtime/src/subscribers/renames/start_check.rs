@@ -196,7 +196,7 @@ impl Subscriptions {
         // The record comes first. After a rollback, only the record tells the former name where its cursor has gone.
         for (subscription, other_names) in &checked.other_names {
             for other in other_names {
-                self.continue_cursor_file(commands, subscription, other).await?;
+                self.continue_cursor_file(&commands.node, subscription, other).await?;
             }
         }
         Ok(task)
@@ -206,7 +206,7 @@ impl Subscriptions {
     /// renamed `other`, or if `subscription` has lost its own file to `other` and returns in a rollback.
     async fn continue_cursor_file(
         &self,
-        commands: &Commands,
+        node: &NodeContext,
         subscription: &Arc<Subscription>,
         other: &str,
     ) -> Result<(), Fault> {
@@ -216,8 +216,8 @@ impl Subscriptions {
             renames.any(|rename| rename.former == other && rename.name == subscription.name);
         let has_returned =
             subscription.own_node_cursor().is_some_and(|cursor| cursor.get().is_err());
-        if (is_renamed || has_returned) && files.is_of(other, commands.node.journal.incarnation()) {
-            files.remove(commands, other, Some(subscription.clone())).await?;
+        if (is_renamed || has_returned) && files.is_of(other, node.journal.incarnation()) {
+            files.remove(node, other, Some(subscription.clone())).await?;
         }
         Ok(())
     }
