@@ -14,6 +14,7 @@ use catga_engine::RecordWrite;
 use catga_journal::{EffectOutline, EffectSearch, HistoryReaders, Journal};
 use catga_vocabulary::{Fault, Offset, Position, RecordedEvent, StreamName};
 
+use super::NodeInner;
 use crate::applications::copies::cursor::copied_from;
 use crate::calls::ImportRecord;
 use crate::calls::receipt::Receipt;
@@ -21,14 +22,12 @@ use crate::command::admission::work_keys;
 use crate::command::jobs::PassedCause;
 use crate::command::lineage::Lineage;
 use crate::command::stored::decode;
-use crate::jobs;
-use crate::jobs::JobRecord;
 use crate::jobs::stored::StoredJob;
-use crate::node::NodeInner;
-use crate::sagas;
-use crate::sagas::{OpenSaga, SagaName, saga_named};
+use crate::jobs::{self, JobRecord};
+use crate::sagas::{self, OpenSaga, SagaName, saga_named};
 use crate::scheduler::pointer;
-use crate::subscribers::{Delivered, EventReader, Subscriptions};
+use crate::subscribers::cursors::records::RecordKeys;
+use crate::subscribers::{Delivered, EventReader};
 use crate::{APPLICATION_PREFIX, Node};
 
 /// The reads from which a tree of causes is built. All of them are local, so they work without a leader.
@@ -146,7 +145,7 @@ impl<'n> Trails<'n> {
         }
 
         let mut keys = effect.records.iter().map(|record| &record.key);
-        if let Some(subscriber) = keys.find_map(Subscriptions::of_cursor) {
+        if let Some(subscriber) = keys.find_map(RecordKeys::subscriber_of) {
             return Ok(Actor::Subscriber(subscriber));
         }
 
@@ -319,7 +318,7 @@ fn label(write: &RecordWrite) -> Option<String> {
 
     let reveals_actor = job_of_pointer(key).is_some()
         || key.as_str().starts_with(sagas::PREFIX)
-        || Subscriptions::of_cursor(key).is_some();
+        || RecordKeys::subscriber_of(key).is_some();
     reveals_actor.then(String::new).or_else(|| Receipt::label(write))
 }
 

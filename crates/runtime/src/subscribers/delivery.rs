@@ -12,8 +12,8 @@
 //! Delivering with `each = "cluster"`, from the outermost loop inwards:
 //!
 //! - [`owner`] waits until this node becomes the subscriber's *owner*, the one node that delivers its events.
-//! - [`ownership_epoch`] is the main loop for one *epoch*, which is one period of ownership.
-//! - [`window`] delivers several of them at once, if the subscriber has the option `concurrency`.
+//! - [`ownership_epoch`] is the main loop for one *epoch*, a period of ownership. It reads and delivers new events.
+//! - [`window`] delivers several events at once, if the subscriber has the option `concurrency`.
 //! - [`processing`] makes the attempts at an event and commits their effects, or parks it behind a failed event.
 //! - [`run`] runs the subscriber once, and [`author`] helps to turn its `Tx` into an effect.
 //! - [`outcome`] has the results of an attempt and of an epoch.

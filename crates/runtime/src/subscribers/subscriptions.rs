@@ -299,11 +299,6 @@ impl Subscriptions {
         Ok(readers)
     }
 
-    /// The name of the subscriber whose cursor has the key `key`; `None` for any other key.
-    pub(crate) fn of_cursor(key: &StreamName) -> Option<String> {
-        RecordKeys::subscriber_of(key)
-    }
-
     /// True if this node or a running balanced node has the subscriber `name`, with `each = "cluster"`.
     pub(crate) fn runs_on_any_node(&self, name: &str, commands: &Commands) -> bool {
         self.has_cluster_wide(name) || runs_on_balanced_node(commands, name)

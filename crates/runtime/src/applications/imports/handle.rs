@@ -208,8 +208,8 @@ impl ImportHandle {
         Box::pin(move_out(&calls, &import.link, &node.backups, into.into(), send_prefixes)).await
     }
 
-    /// Checks the operator's `prefixes` before [`hand_over`](Self::hand_over). They are checked only if a named send of
-    /// one of the module's commands is pending. There must then be at least one prefix, and each must match a send.
+    /// Checks the operator's `prefixes` before [`hand_over`](Self::hand_over). They are checked only if a named job of
+    /// one of the module's commands is pending. There must then be at least one prefix, and each must match a job.
     #[doc(hidden)]
     pub fn check_named_sends<'a>(
         &'a self,

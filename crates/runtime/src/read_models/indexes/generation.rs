@@ -238,7 +238,9 @@ impl Generation {
         bytes: Bytes,
     ) -> Result<StreamRecord, Fault> {
         let mut record = StreamRecord::decode(bytes).map_err(|error| self.damaged(&error))?;
-        if let (true, Some(entry)) = (record.is_state_in_entry, record.entries.first()) {
+        if record.is_state_in_entry
+            && let Some(entry) = record.entries.first()
+        {
             let scope = self.separates_tenants.then(|| record.tenant_scope());
             let mut entry_key = Vec::with_capacity(64);
             layout::push_entry_key(entry, scope, &mut entry_key);

@@ -433,7 +433,8 @@ impl<'o> Recorder<'o> {
         let queue = self.progress.queue();
         let dead_letters = queue.dead_letters().saturating_add(queue.overflowed());
         let dead_times = queue.failed().filter(|event| !event.is_deferred).map(|event| event.at);
-        let dead_since = dead_times.chain(queue.overflows.iter().map(|it| it.since)).min();
+        let dead_since =
+            dead_times.chain(queue.overflows.iter().map(|overflow| overflow.since)).min();
         let can_overflow = queue.overflow_room(&self.owner.commands.node.limits) > 0;
         let staying = queue.entries.iter().filter(|entry| entry.parks || !can_overflow);
         let staying = staying.filter_map(|entry| entry.dead_letter.as_ref());

@@ -1,7 +1,8 @@
 //! Lists the dead letters of a subscriber for operators, and records their requests to retry or discard one.
+//! Also skips the event at which a subscriber is paused on this node.
 //!
-//! Any node can do both, since it only reads the subscriber's records and appends an event. The subscriber's owner,
-//! which is the node that delivers its events, carries out the [request](super::requests) later.
+//! Any node can list and record, since it only reads the subscriber's records and appends an event. The subscriber's
+//! owner carries out the [request](super::requests) later.
 
 use std::ops::RangeInclusive;
 

@@ -257,8 +257,10 @@ pub(crate) async fn apply_pauses(
 
 /// Calls [`apply_pauses`] after each change of the pauses or of the hold. Never ends.
 pub(crate) async fn follow_pauses(commands: Arc<Commands>, subscriptions: Vec<Arc<Subscription>>) {
-    let [pauses, held, resumed] =
-        [KEY, hold::KEY, RESUMED].map(|key| commands.node.journal.watch_records(key));
+    let journal = &commands.node.journal;
+    let pauses = journal.watch_records(KEY);
+    let held = journal.watch_records(hold::KEY);
+    let resumed = journal.watch_records(RESUMED);
     loop {
         // The supervisor reports failing reads for as long as `work` exists. Dropping it ends that report.
         let work = commands.node.supervisor.work(WorkKind::Task, "pauses");

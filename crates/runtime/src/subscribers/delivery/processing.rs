@@ -420,7 +420,7 @@ impl OwnershipEpoch<'_> {
                 Err(reason) => return Err(reason),
             };
             let may_have_lagged =
-                has_tags || guards.as_ref().is_some_and(|it| it.read_upto < conflict);
+                has_tags || guards.as_ref().is_some_and(|guards| guards.read_upto < conflict);
             match plan_rerun(owner, earlier, conflict, may_have_lagged, retry_began) {
                 Ok(planned) => rerun = Rerun { had_tags: has_tags, guards, contest, ..planned },
                 Err(error) => return failed_unless_draining(owner, error),

@@ -174,7 +174,7 @@ pub(super) async fn handle_with_tx(
     let guards = author.guards.take();
     let delivered_at = event.meta.position.offset;
     let may_have_lagged =
-        requires_tag || guards.as_ref().is_some_and(|it| it.read_upto < delivered_at);
+        requires_tag || guards.as_ref().is_some_and(|guards| guards.read_upto < delivered_at);
     if writes.events.is_empty() && writes.records.is_empty() && !may_have_lagged {
         return Ok(None);
     }

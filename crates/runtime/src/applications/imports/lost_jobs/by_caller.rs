@@ -7,7 +7,7 @@
 //! | candidate | is whole if |
 //! |---|---|
 //! | a step or a compensation | its saga has made the same call |
-//! | a send | the same send is waiting, or has been answered since the restore |
+//! | a job | the same job is waiting, or has been answered since the restore |
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use crate::command::lineage::Lineage;
 use crate::jobs::stored::StoredJob;
 use crate::sagas::has_called;
 
-/// A send that is repeated later than this runs again, since the callee has forgotten its key.
+/// A job that is repeated later than this runs again, since the callee has forgotten its key.
 const REPEATED_WITHIN: Duration = Duration::from_hours(9 * 24);
 
 /// Adds the jobs of all former incarnations of this journal to `lost`.
@@ -57,14 +57,14 @@ pub(super) async fn add(lost: &mut Lost, link: &Link, calls: &Calls) -> Result<(
             lost.gaps.push(too_many(link));
         }
 
-        let unknown_sends = unknown_sends(&candidates, link, journal, lost_after).await?;
+        let unknown_jobs = unknown_sends(&candidates, link, journal, lost_after).await?;
         let caller = own_shard(link, calls);
         let loss = Loss { link, lost_by: LostBy::Caller, caller, lost_after };
         for found in candidates {
             let is_whole = if found.receipt.step.is_some() {
                 has_called(journal, &found.receipt).await?
             } else {
-                Some(!unknown_sends.contains(&found.receipt.origin))
+                Some(!unknown_jobs.contains(&found.receipt.origin))
             };
             match is_whole {
                 Some(true) => {}
@@ -84,14 +84,14 @@ fn common_offset(restores: &[Position], former: u64) -> u64 {
     since.iter().map(|backup| backup.offset.0).min().unwrap_or_default()
 }
 
-/// The origins of the sends among `candidates` that this journal has neither waiting nor answered.
-async fn unknown_sends(
+/// The origins of the jobs among `candidates` that this journal has neither waiting nor answered.
+async fn unknown_jobs(
     candidates: &[FoundReceipt],
     link: &Link,
     journal: &dyn Journal,
     lost_after: Position,
 ) -> Result<BTreeSet<u64>, Fault> {
-    // Read the waiting sends first. One effect removes a send and records its receipt, so no send is missed.
+    // Read the waiting jobs first. One effect removes a job and records its receipt, so no job is missed.
     let mut unknown = BTreeSet::new();
     let mut last_ms = 0;
     for FoundReceipt { receipt, at_ms, .. } in candidates {

@@ -299,16 +299,17 @@ impl Intake<'_> {
     /// its jobs the same ids. For a message that has neither, it is random.
     fn origin_of(&self, key: Option<&MessageKey>, arrival: &Arrival<'_>) -> String {
         let inbox = &self.target.inbox;
-        let key = key.filter(|_| inbox.relies_on_ids);
         match (key, arrival.partition) {
-            (Some(key), _) => format!("{OF_MESSAGE}{}/{}", inbox.name, key.as_str()),
-            (None, Some(PartitionFence { halts: 0, .. })) => {
+            (Some(key), _) if inbox.relies_on_ids => {
+                format!("{OF_MESSAGE}{}/{}", inbox.name, key.as_str())
+            }
+            (_, Some(PartitionFence { halts: 0, .. })) => {
                 format!("{OF_MESSAGE}{}/{}", inbox.name, arrival.name)
             }
-            (None, Some(PartitionFence { halts, .. })) => {
+            (_, Some(PartitionFence { halts, .. })) => {
                 format!("{OF_MESSAGE}{}/{}/{halts}", inbox.name, arrival.name)
             }
-            (None, None) => format!("{OF_MESSAGE}{}/{:x}", inbox.name, self.host().random()),
+            (_, None) => format!("{OF_MESSAGE}{}/{:x}", inbox.name, self.host().random()),
         }
     }
 
