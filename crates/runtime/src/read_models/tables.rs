@@ -7,7 +7,7 @@
 //! In a simulation these threads are ordinary tasks and the rows are in memory, since a database cannot open files on a
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 //!
-//! When the node starts, `projector/judging.rs` compares the table with the program:
+//! When the node starts, the [`projector`] compares the table with the program:
 //!
 //! | what has changed | what happens |
 //! |---|---|

@@ -57,7 +57,7 @@ pub(super) async fn add(lost: &mut Lost, link: &Link, calls: &Calls) -> Result<(
             lost.gaps.push(too_many(link));
         }
 
-        let unknown_jobs = unknown_sends(&candidates, link, journal, lost_after).await?;
+        let unknown_jobs = unknown_jobs(&candidates, link, journal, lost_after).await?;
         let caller = own_shard(link, calls);
         let loss = Loss { link, lost_by: LostBy::Caller, caller, lost_after };
         for found in candidates {
