@@ -107,7 +107,7 @@ impl ClientContext for Context {
         let positions =
             partitions.map(|(number, partition)| (number, partition.next_offset)).collect();
         let mut heard = self.heard.lock();
-        heard.events = heard.events + 1;
+        heard.events += 1;
         heard.positions = positions;
     }
 

@@ -45,7 +45,7 @@ impl FrameScanner {
         while let Some((&first, rest)) = bytes.split_first() {
             if self.to_skip > 0 {
                 let skipped = self.to_skip.min(bytes.len());
-                self.to_skip = self.to_skip - skipped;
+                self.to_skip -= skipped;
                 bytes = &bytes[skipped..];
             } else {
                 self.header[self.filled] = first;

@@ -141,8 +141,8 @@ async fn a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not() {
             while read < bytes.len() && got < 1 << 20 {
                 let count = stream.read(&mut bytes).await.expect("it goes on");
                 assert_ne!(count, 0, "it ended after {got} bytes");
-                read = read + count;
-                got = got + count;
+                read += count;
+                got += count;
             }
         }
     });

@@ -234,7 +234,7 @@ fn call_of(
     WorkCall {
         receipt,
         cause: Some(cause),
-        remote: remote.clone(),
+        work: remote.clone(),
         origin,
         command,
         context,

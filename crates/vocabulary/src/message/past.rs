@@ -195,8 +195,8 @@ pub const fn join_names<const COUNT: usize>(lists: &[&[&'static str]]) -> [&'sta
         let mut at = 0;
         while at < lists[list].len() {
             names[next] = lists[list][at];
-            next = next + 1;
-            at = at + 1;
+            next += 1;
+            at += 1;
         }
         list += 1;
     }

@@ -49,7 +49,7 @@ impl Activity {
                 "the node has reached its limit of requests over HTTP/2 (`http.multiplexed_max`): retry",
             ));
         }
-        state.open = state.open + 1;
+        state.open += 1;
         state.has_begun = true;
         Ok(OpenRequest(self.clone()))
     }

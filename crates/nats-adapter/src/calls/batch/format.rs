@@ -80,8 +80,8 @@ pub(super) fn pack(
             && count < PARTS_MAX
             && bytes + next.bytes.len() <= shared_bytes(max_payload)
         {
-            count = count + 1;
-            bytes = bytes + next.bytes.len();
+            count += 1;
+            bytes += next.bytes.len();
         }
         let packed = parts.split_off(..count)?;
         let mut message = Vec::with_capacity(bytes);

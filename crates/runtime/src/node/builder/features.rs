@@ -1,7 +1,6 @@
 //! The methods of the [`Builder`] that turn on optional features, such as tenants, backups, schedules, bridges,
 //! imports, shards and modules, and those that declare what has changed since former releases.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use catga_vocabulary::{
