@@ -38,13 +38,17 @@ flow('a paused saga is exported with a test that has no data', async ({ open }) 
 flow('a stream is exported before or after a command', async ({ open }) => {
   const page = await open('#/history?stream=order%2F1006');
   await page.getByRole('button', { name: 'Export as a test' }).click();
-  const [, whole] = await download(page);
-  assert.ok(whole.events.some((event) => event.stream !== 'order/1006'));
-  assert.equal(whole.outcome?.events[0]?.name, 'order.cancelled');
+  const [, incident] = await download(page);
+  assert.ok(incident.events.every((event) => event.stream === 'order/1006'));
+  assert.equal(incident.outcome?.events[0]?.name, 'order.cancelled');
   await page.getByRole('dialog').getByText('.then_as_recorded();').waitFor();
-  await page.getByRole('button', { name: 'Chosen streams' }).click();
   const names = async () => (await download(page))[1].events.map((event) => event.name);
   assert.deepEqual(await names(), ['order.created']);
   await page.getByRole('button', { name: 'Including it' }).click();
+  assert.deepEqual(await names(), ['order.created', 'order.cancelled']);
+  await page.getByRole('button', { name: 'All streams' }).click();
+  assert.ok((await download(page))[1].events.some((event) => event.stream !== 'order/1006'));
+  await page.keyboard.press('Escape');
+  await page.getByRole('button', { name: 'Export as a test' }).click();
   assert.deepEqual(await names(), ['order.created', 'order.cancelled']);
 });

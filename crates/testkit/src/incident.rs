@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_runtime::{
-    Builder, CallOptions, Incident, IncidentRun, Incidents, Memory, Node, payload_json, unrecorded,
+    Builder, CallOptions, Incident, IncidentOutcome, IncidentRun, Incidents, Memory, Node, payload_json, unrecorded,
 };
 use catga_vocabulary::{
-    Command, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service, Staged,
+    Command, Condition, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service, Staged,
     Timestamp,
 };
 use serde_json::Value;
@@ -99,13 +99,15 @@ impl Given {
             self.give_to(&node).await.map_err(|fault| fault.to_string())?;
             let given_upto = node.position();
             host.set_wall(self.now());
+            Incidents(&node).take_loaded();
             let answer = node.send(command).context(self.context.clone()).await;
+            let loaded = Incidents(&node).take_loaded();
             let events =
                 events_after(&node, given_upto).await.map_err(|fault| fault.to_string())?;
             node.shutdown().await;
-            Ok::<_, String>((answer, events))
+            Ok::<_, String>((answer, events, loaded))
         });
-        let (answer, events) = match sent {
+        let (answer, events, loaded) = match sent {
             Ok(sent) => sent,
             Err(why) => panic!("the node of the test has failed: {why}"),
         };
@@ -113,6 +115,8 @@ impl Given {
         then.has_tx = false;
         then.given.readers.fallback = Some(reader::<C>());
         then.staged.events.extend(events.iter().map(unrecorded));
+        let absent = loaded.into_iter().filter(|stream| self.past.of_stream(stream).next().is_none());
+        then.staged.conditions.extend(absent.map(|stream| Condition::StreamAbsent { stream }));
         then
     }
 
@@ -186,14 +190,36 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         assert!(
             has_answer && expected == replayed,
             "then_as_recorded, after {}:\n  the incident has {expected_answer} and\n{}  the test has recorded\n{}  and it \
-             {}\n  If the handler reads a stream or a read model that the file lacks, export more streams, or \
-             `--all-streams`.",
+             {}\n  {}",
             self.name,
             numbered(expected.into_iter()),
             numbered(replayed.into_iter()),
-            self.answered()
+            self.answered(),
+            self.how_to_export_more(outcome)
         );
         self
+    }
+
+    /// Names the streams that the handler has found absent, and that the export may have left out.
+    fn how_to_export_more(&self, outcome: &IncidentOutcome) -> String {
+        let mut lacking = BTreeSet::new();
+        for condition in &self.staged.conditions {
+            if let Condition::StreamAbsent { stream } = condition
+                && outcome.events.iter().all(|event| event.meta.stream != *stream)
+                && without_new_ids(stream.to_string(), outcome.at) == stream.to_string()
+            {
+                lacking.insert(format!("`{stream}`"));
+            }
+        }
+        let all = "A read model may need `--all-streams`, which exports the data of all tenants.";
+        if lacking.is_empty() {
+            return format!("The file may lack a stream: name it after `events export`. {all}");
+        }
+        format!(
+            "The handler has read streams that the file lacks: {}. Export again, and name those that exist after \
+             `events export`, or under \"Further streams\" in the dashboard. {all}",
+            Vec::from_iter(lacking).join(", ")
+        )
     }
 }
 
@@ -203,8 +229,11 @@ fn describe_without_secrets(event: &NewEvent, at: Timestamp) -> String {
     take_ciphertexts(&mut payload, &mut BTreeSet::new());
     payload.sort_all_objects();
     let boundary = event.boundary().map(|boundary| format!(" ({boundary:?})")).unwrap_or_default();
-    let mut text = format!("`{}` in {} {payload}{boundary}", event.name, event.stream);
+    without_new_ids(format!("`{}` in {} {payload}{boundary}", event.name, event.stream), at)
+}
 
+/// Replaces the ids in `text` that a command at the time `at` has generated.
+fn without_new_ids(mut text: String, at: Timestamp) -> String {
     // A generated id is a UUID of version 7, which begins with the time of its command.
     let time = format!("{:012x}", at.as_millis());
     let with_hyphens = format!("{}-{}-7", &time[..8], &time[8..]);

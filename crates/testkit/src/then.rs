@@ -59,7 +59,7 @@ pub struct Then<R, E> {
     pub(crate) staged: Staged,
     /// The tenant for which the handler has acted: the given one, or that of `tx.for_tenant`.
     pub(crate) tenant: Option<Arc<str>>,
-    /// False if a node has run the command. `staged` then has only its events.
+    /// False if a node has run the command. `staged` then has only its events, and the streams that were absent.
     pub(crate) has_tx: bool,
 }
 

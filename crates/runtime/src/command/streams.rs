@@ -23,11 +23,13 @@ mod source;
 pub(crate) mod tag_turn;
 pub(crate) mod tenants;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_engine::Lookup;
 use catga_vocabulary::{Context, Fault, StreamName};
+use parking_lot::Mutex;
 
 use self::aggregate_cache::AggregateCache;
 use self::boundaries::ended_key;
@@ -59,6 +61,8 @@ pub(crate) struct Streams {
     /// Set before the node serves. It stays empty if the node has no disk, or cannot identify its build (only the build
     /// that wrote a snapshot may use it).
     pub(crate) snapshots: OnceLock<Arc<Snapshots>>,
+    /// The streams that were loaded without a cached state. Set only in the replay of an incident.
+    pub(crate) loaded: OnceLock<Mutex<BTreeSet<StreamName>>>,
 }
 
 impl Streams {
@@ -80,6 +84,7 @@ impl Streams {
             view_queues: Arc::new(StreamQueues::of(Contended::View)),
             aggregates: AggregateCache::new(),
             snapshots: OnceLock::new(),
+            loaded: OnceLock::new(),
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use catga_journal::EffectSearch;
-use catga_vocabulary::{Context, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent};
+use catga_vocabulary::{Context, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName};
 
 use crate::Node;
 use crate::command::admission::PayloadHashes;
@@ -60,6 +60,11 @@ impl Incidents<'_> {
             commands.committer.append_writes(&mut call, writes, &context).await?;
         }
         Ok(())
+    }
+
+    /// The streams that handlers have loaded since the last call. A node notes none before the first call.
+    pub fn take_loaded(self) -> BTreeSet<StreamName> {
+        std::mem::take(&mut *self.0.0.commands.streams.loaded.get_or_init(Default::default).lock())
     }
 
     /// Marks the people with these stored ids as erased. It records no event, so no read model changes.

@@ -19,7 +19,7 @@
   let open = $state(false);
   let name = $state('');
   let builder = $state('');
-  let scope = $state<'all' | 'chosen'>('all');
+  let scope = $state<'chosen' | 'all'>('chosen');
   let further = $state('');
   let end = $state<'position' | 'before'>('before');
   let leftOut = $state<string[]>([]);
@@ -56,6 +56,8 @@
   function show() {
     name = nameOf(saga?.command ?? offered[0] ?? '', new Date());
     open = true;
+    scope = 'chosen';
+    further = '';
     leftOut = [];
     outcome = undefined;
   }
@@ -86,7 +88,7 @@
       <div class="row wrap">
         <Choice
           label={t('incident.streams')}
-          options={(['all', 'chosen'] as const).map((value) => ({
+          options={(['chosen', 'all'] as const).map((value) => ({
             value,
             label: t(`incident.${value}`),
           }))}

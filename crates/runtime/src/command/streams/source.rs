@@ -56,6 +56,9 @@ impl Source for Streams {
                 return Ok(AggregateSlice { state: Some(state), later, next: None });
             }
             self.node.copied.check_own(stream)?;
+            if let Some(loaded) = self.loaded.get() {
+                loaded.lock().insert(stream.clone());
+            }
 
             if let Some(moves) = catalog.admit_reader(aggregate.id, aggregate.events).await? {
                 Box::pin(moves.check(&*self.node.journal, stream, Offset::ZERO)).await?;

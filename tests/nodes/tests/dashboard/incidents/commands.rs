@@ -77,7 +77,7 @@ fn reception() -> Builder {
 
 #[test]
 fn a_command_replays_its_outcome_with_a_table_people_and_a_node_handle() {
-    let [written, all] = catga_testkit::run(1, async |host| {
+    let [written, named, all] = catga_testkit::run(1, async |host| {
         let builder = reception().personal_data(RootKeys::random());
         let site = Site::one(&host, builder, Routes::new("Hotel")).await;
         let node = &site.nodes[0];
@@ -90,7 +90,8 @@ fn a_command_replays_its_outcome_with_a_table_people_and_a_node_handle() {
         let events = site[0].json("/cluster/history/events?name=bill.moved").await;
         let position = events["events"][0]["position"].as_str().expect("a position");
         let path = format!("/cluster/incident?before={position}");
-        [site[0].get(&path).await.text, site[0].get(&format!("{path}&all=true")).await.text]
+        let export = async |more: &str| site[0].get(&format!("{path}{more}")).await.text;
+        [export("").await, export("&stream=room/9").await, export("&all=true").await]
     });
     let command = || MoveBill { from: 7, to: 8 };
     given_file(&all).when_sent_to(reception(), command()).then_as_recorded();
@@ -103,7 +104,8 @@ fn a_command_replays_its_outcome_with_a_table_people_and_a_node_handle() {
     let past = given_file(&written);
     assert!(past.state::<Room>(&7).is_some() && past.state::<Room>(&8).is_some());
     let message = failure(|| past.when_sent_to(reception(), command()).then_as_recorded());
-    assert!(message.contains("--all-streams"), "{message}");
+    assert!(message.contains("the file lacks: `room/9`. Export again"), "{message}");
+    given_file(&named).when_sent_to(reception(), command()).then_as_recorded();
 }
 
 #[test]
@@ -121,5 +123,7 @@ fn a_command_replays_its_outcome_without_a_node() {
         |file: &str, cents| given_file(file).when(&Hotel::First, Charge { room: 7, cents });
     replay(&before, 3).then_as_recorded();
     assert!(failure(|| replay(&before, 4).then_as_recorded()).contains(r#""cents":3"#));
+    let elsewhere = || given_file(&before).when(&Hotel::First, Charge { room: 8, cents: 3 });
+    assert!(failure(|| elsewhere().then_as_recorded()).contains("the file lacks: `room/8`."));
     assert!(failure(|| replay(&upto, 3).then_as_recorded()).contains("no recorded outcome"));
 }
