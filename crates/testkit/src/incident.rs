@@ -164,7 +164,7 @@ impl Given {
 /// The check of an incident.
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// Checks that the command has the outcome that the [incident](Given::incident) has recorded: the same events, or a
-    /// rejection.
+    /// rejection with the same code.
     ///
     /// The file lacks the secrets of its journal. So any id of `tx.new_id()` equals any other, and `Personal` values are
     /// compared by their person.
@@ -182,10 +182,11 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         let expected: Vec<_> =
             outcome.events.iter().map(|event| describe(&unrecorded(event))).collect();
         let replayed: Vec<_> = self.events().iter().map(describe).collect();
-        let (expected_answer, has_answer) = if outcome.is_rejection {
-            ("a rejection", self.rejection().is_some())
-        } else {
-            ("a reply", self.answer.is_ok())
+        let code = self.rejection().map(DomainError::code);
+        let (expected_answer, has_answer) = match outcome.code.as_deref() {
+            Some(recorded) => (format!("the rejection `{recorded}`"), code == Some(recorded)),
+            None if outcome.is_rejection => ("a rejection".to_owned(), code.is_some()),
+            None => ("a reply".to_owned(), self.answer.is_ok()),
         };
         assert!(
             has_answer && expected == replayed,

@@ -39,6 +39,11 @@ impl RecordedOutcome {
         RecordWrite { key: StreamName::from_stored([CODE_PREFIX, code].concat()), value: None }
     }
 
+    /// The code in `write`, if that is a [`code_write`](Self::code_write).
+    pub fn code_in(write: &RecordWrite) -> Option<&str> {
+        write.key.as_str().strip_prefix(CODE_PREFIX)
+    }
+
     /// The outcome of the effect with these parts.
     pub(crate) fn of(
         message_id: MessageId,
@@ -51,7 +56,7 @@ impl RecordedOutcome {
             RecordedAnswer::Reply(payload) => (false, payload.clone()),
             RecordedAnswer::Rejection(payload) => (true, payload.clone()),
         };
-        let code = writes.iter().find_map(|write| write.key.as_str().strip_prefix(CODE_PREFIX));
+        let code = writes.iter().find_map(Self::code_in);
         let version = crate::AnswerVersion::of(writes);
         let principal = metadata.and_then(|metadata| metadata.principal.clone());
         let tenant = metadata.and_then(|metadata| metadata.tenant.clone());

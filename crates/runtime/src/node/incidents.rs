@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_journal::EffectSearch;
+use catga_journal::{EffectSearch, RecordedOutcome};
 use catga_vocabulary::{Context, Fault, NO_CONTEXT, NewEvent, Offset, RecordedEvent, StreamName};
 
 use crate::Node;
@@ -24,6 +24,7 @@ impl Incidents<'_> {
     /// When the journal cannot be read.
     pub async fn outcome(self, offset: Offset) -> Result<Option<IncidentOutcome>, Fault> {
         let mut search = EffectSearch::between(Offset(offset.0.saturating_sub(1)), offset);
+        search.label = |write| RecordedOutcome::code_in(write).map(str::to_owned);
         let effect = self.0.0.context.journal.find_effect(&mut search).await?;
         Ok(effect.map(|effect| IncidentOutcome {
             at: effect.at,
@@ -31,6 +32,7 @@ impl Incidents<'_> {
             tenant: effect.metadata.tenant,
             correlation: effect.metadata.correlation,
             is_rejection: effect.is_rejection,
+            code: effect.records.into_iter().next().map(|write| write.label),
             events: effect.events.into_iter().filter(Incident::includes).collect(),
         }))
     }

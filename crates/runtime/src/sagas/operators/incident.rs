@@ -47,6 +47,8 @@ pub struct IncidentOutcome {
     pub correlation: Option<Arc<str>>,
     /// True if it was rejected.
     pub is_rejection: bool,
+    /// The code of that rejection, if the journal has it.
+    pub code: Option<String>,
     /// The events that it has recorded.
     pub events: Vec<RecordedEvent>,
 }
@@ -89,6 +91,7 @@ struct StoredOutcome {
     tenant: Option<String>,
     correlation: Option<String>,
     is_rejection: bool,
+    code: Option<String>,
     events: Vec<StoredEvent>,
 }
 
@@ -196,6 +199,7 @@ impl StoredOutcome {
             tenant: outcome.tenant.as_deref().map(str::to_owned),
             correlation: outcome.correlation.as_deref().map(str::to_owned),
             is_rejection: outcome.is_rejection,
+            code: outcome.code.clone(),
             events: outcome.events.iter().map(StoredEvent::of).collect(),
         }
     }
@@ -207,6 +211,7 @@ impl StoredOutcome {
             tenant: self.tenant.map(Arc::from),
             correlation: self.correlation.map(Arc::from),
             is_rejection: self.is_rejection,
+            code: self.code,
             events: decode_events(self.events)?,
         })
     }

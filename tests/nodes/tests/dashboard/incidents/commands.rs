@@ -127,3 +127,49 @@ fn a_command_replays_its_outcome_without_a_node() {
     assert!(failure(|| elsewhere().then_as_recorded()).contains("the file lacks: `room/8`."));
     assert!(failure(|| replay(&upto, 3).then_as_recorded()).contains("no recorded outcome"));
 }
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "room.leave", error = CannotLeave)]
+struct Leave {
+    room: u32,
+}
+
+#[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
+enum CannotLeave {
+    #[error("there is no such room")]
+    #[rejection(code = "room.unknown")]
+    Unknown,
+    #[error("the bill is open")]
+    #[rejection(code = "room.unpaid")]
+    Unpaid,
+}
+
+struct Door;
+
+#[service]
+impl Door {
+    async fn leave(&self, cmd: Leave, tx: &mut Tx) -> Answer<(), CannotLeave> {
+        match tx.load::<Room>(&cmd.room).await? {
+            Some(_) => Err(CannotLeave::Unpaid.into()),
+            None => Err(CannotLeave::Unknown.into()),
+        }
+    }
+}
+
+#[test]
+fn another_rejection_is_not_the_recorded_outcome() {
+    let builder = || hotel(Hotel::First).service(|_| Door);
+    let [empty, named] = catga_testkit::run(1, async |host| {
+        let site = Site::one(&host, builder(), Routes::new("Hotel")).await;
+        let node = &site.nodes[0];
+        node.send(Charge { room: 7, cents: 3 }).await.expect("it is charged");
+        node.send(Leave { room: 7 }).key("k").await.expect_err("it is rejected");
+        let path = format!("/cluster/incident?before={}", node.position());
+        [site[0].get(&path).await.text, site[0].get(&format!("{path}&stream=room/7")).await.text]
+    });
+    let replay = |file: &str| given_file(file).when_sent_to(builder(), Leave { room: 7 });
+    replay(&named).then_as_recorded();
+    let message = failure(|| replay(&empty).then_as_recorded());
+    assert!(message.contains("the rejection `room.unpaid`"), "{message}");
+    assert!(message.contains("the file lacks: `room/7`."), "{message}");
+}

@@ -43,6 +43,7 @@ fn an_incident_file_is_read_as_it_was_written() {
                 tenant: event.meta.tenant.clone(),
                 correlation: event.meta.correlation.clone(),
                 is_rejection: choices.flip(),
+                code: event.meta.principal.as_deref().map(str::to_owned),
                 events: vec![event],
             }
         });
