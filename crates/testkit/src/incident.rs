@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_runtime::{
-    Builder, CallOptions, Incident, IncidentOutcome, IncidentRun, Incidents, Memory, Node, payload_json, unrecorded,
+    Builder, CallOptions, Incident, IncidentOutcome, IncidentRun, Incidents, Memory, Node,
+    payload_json, unrecorded,
 };
 use catga_vocabulary::{
-    Command, Condition, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service, Staged,
-    Timestamp,
+    Command, Condition, DomainError, Fault, Layer, NewEvent, Position, RecordedEvent, Service,
+    Staged, Timestamp,
 };
 use serde_json::Value;
 
@@ -115,7 +116,8 @@ impl Given {
         then.has_tx = false;
         then.given.readers.fallback = Some(reader::<C>());
         then.staged.events.extend(events.iter().map(unrecorded));
-        let absent = loaded.into_iter().filter(|stream| self.past.of_stream(stream).next().is_none());
+        let absent =
+            loaded.into_iter().filter(|stream| self.past.of_stream(stream).next().is_none());
         then.staged.conditions.extend(absent.map(|stream| Condition::StreamAbsent { stream }));
         then
     }
@@ -219,7 +221,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         format!(
             "The handler has read streams that the file lacks: {}. Export again, and name those that exist after \
              `events export`, or under \"Further streams\" in the dashboard. {all}",
-            Vec::from_iter(lacking).join(", ")
+            lacking.into_iter().collect::<Vec<_>>().join(", ")
         )
     }
 }

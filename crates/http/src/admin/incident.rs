@@ -158,7 +158,7 @@ impl Selection {
                 for event in page.events {
                     if Incident::includes(&event) || streams.contains(&event.meta.stream) {
                         bytes += event.payload.len() + EVENT_BYTES_MIN;
-                        found.push(event);
+                        found.push(Incidents(node).with_owner(&event).await?);
                     }
                 }
                 if bytes > Incident::BYTES_MAX {

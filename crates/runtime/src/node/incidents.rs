@@ -11,6 +11,7 @@ use crate::Node;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
 use crate::command::people::keys::key_record;
+use crate::command::streams::boundaries::add_boundary;
 use crate::sagas::operators::incident::{Incident, IncidentOutcome};
 
 /// What the export of an incident reads from a node, and what its replay writes.
@@ -37,6 +38,14 @@ impl Incidents<'_> {
         }))
     }
 
+    /// Gives `event` the owner of its stream as its tenant, if it was recorded without one.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn with_owner(self, event: &RecordedEvent) -> Result<RecordedEvent, Fault> {
+        Ok(self.0.0.commands.streams.tenants.with_owner(event).await?.into_owned())
+    }
+
     /// Records `events` of another journal in their effects, with their times and callers. It checks no tenant, since
     /// that journal has admitted them.
     ///
@@ -44,7 +53,10 @@ impl Incidents<'_> {
     /// When an effect is not recorded.
     pub async fn record(self, events: &[RecordedEvent]) -> Result<(), Fault> {
         let commands = &self.0.0.commands;
-        for effect in events.chunk_by(|one, next| one.meta.position == next.meta.position) {
+        let effects = events.chunk_by(|one, next| {
+            one.meta.position == next.meta.position && one.meta.tenant == next.meta.tenant
+        });
+        for effect in effects {
             let meta = &effect[0].meta;
             let mut context = Context::default();
             context.principal.clone_from(&meta.principal);
@@ -58,7 +70,13 @@ impl Incidents<'_> {
             let mut call =
                 commands.admission.admit("an incident", &[], hashes, &NO_CONTEXT).await?;
             call.at = meta.at;
-            let writes = Writes { events, ..Writes::default() };
+            let mut writes = Writes { events, ..Writes::default() };
+            for event in effect {
+                if let Some(boundary) = event.boundary() {
+                    let meta = &event.meta;
+                    add_boundary(commands, &meta.stream, meta.version, boundary, None, &mut writes);
+                }
+            }
             commands.committer.append_writes(&mut call, writes, &context).await?;
         }
         Ok(())

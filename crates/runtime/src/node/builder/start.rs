@@ -96,7 +96,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         replay_run(opened.assembly.catalog, run).map_err(|fault| fault.message().to_owned())
     }
 
-    /// For `catga-testkit`: starts a node that runs no background work, and reads no configuration.
+    /// For `catga-testkit`: starts a node that runs no background work, and reads no configuration and no backups.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -105,6 +105,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let mut starting = self.into_untyped().open().await?;
         starting.is_in_safe_mode = true;
         starting.is_service = false;
+        starting.backups = None;
         starting.run().await
     }
 

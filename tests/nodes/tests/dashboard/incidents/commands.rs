@@ -173,3 +173,28 @@ fn another_rejection_is_not_the_recorded_outcome() {
     assert!(message.contains("the rejection `room.unpaid`"), "{message}");
     assert!(message.contains("the file lacks: `room/7`."), "{message}");
 }
+
+#[test]
+fn a_stream_that_has_ended_takes_no_event_in_a_replay() {
+    catga_testkit::given()
+        .end(Charged { room: 7, cents: 3 })
+        .when_sent_to(hotel(Hotel::First), Note { room: 7, guest: "Ann".into(), bytes: 1 })
+        .then_fault(catga::FaultCode::StreamEnded);
+}
+
+#[test]
+fn an_assigned_stream_has_its_tenant_in_a_replay() {
+    let builder = || hotel(Hotel::First).separate_tenants();
+    let command = || Charge { room: 7, cents: 3 };
+    let file = catga_testkit::run(1, async |host| {
+        let mut site = Site::one(&host, hotel(Hotel::First), Routes::new("Hotel")).await;
+        site.nodes[0].send(command()).await.expect("it is charged");
+        site.nodes[0].shutdown().await;
+        site.start_again(0, builder(), Routes::new("Hotel")).await;
+        let node = &site.nodes[0];
+        node.tenants().assign_all("acme").await.expect("it is assigned");
+        node.send(command()).tenant("acme").await.expect("it is charged");
+        site[0].get(&format!("/cluster/incident?before={}", node.position())).await.text
+    });
+    given_file(&file).when_sent_to(builder(), command()).then_as_recorded().then_reply(6);
+}
