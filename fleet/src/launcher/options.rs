@@ -216,7 +216,8 @@ impl Options {
         }
         // PORT is the listening port. With CLUSTER_ADDRESS it may differ from the member's port, so only the name is
         // matched.
-        let port = if given.cluster.address.is_set() { None } else { port };
+        let has_own_address = given.cluster.address.is_set();
+        let port = if has_own_address { None } else { port };
         let (name, storage) = match (is_standalone, port) {
             (true, _) if self.layout.memory => (default_node, Storage::Memory),
             (true, _) => {

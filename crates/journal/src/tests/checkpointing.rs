@@ -21,9 +21,8 @@ use crate::{CheckpointPace, DiskOptions, Journal, Log, verify_history};
 #[test]
 fn checkpointer_pauses_when_the_log_makes_no_checkpoint() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let mut pace = CheckpointPace::default();
-        pace.bytes = 1;
-        pace.interval = Duration::ZERO;
+        let pace =
+            CheckpointPace { bytes: 1, interval: Duration::ZERO, ..CheckpointPace::default() };
         let disk = DiskOptions::new(host.files(), "/data".into()).with_pace(pace);
         let options = options().with_incarnation(7).with_disk(disk);
         let replica =

@@ -5,7 +5,7 @@ use catga::prelude::*;
 use catga::{RecordedEvent, SendState};
 use catga_host::Host;
 use catga_testkit::run;
-use catga_tests::cluster::TestCluster;
+use catga_tests::TestCluster;
 use catga_tests::invoices::*;
 use catga_tests::office::{HOUR, MINUTE, SECOND};
 

@@ -10,9 +10,9 @@ use catga_host::Environment;
 use catga_vocabulary::NodeName;
 
 use super::{AnyBackend, UntypedBuilder};
-use crate::node::backend::Backend;
 use crate::base::limits::add_origins;
 use crate::maintenance::backups::BackupSchedule;
+use crate::node::backend::Backend;
 use crate::node::durability::Durability;
 use crate::{Backups, StartFault};
 
