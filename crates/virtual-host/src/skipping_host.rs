@@ -8,9 +8,6 @@ use std::time::Duration;
 use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task, TokioHost};
 use tokio::sync::watch;
 
-/// With [real costs](SkippingHost::with_real_costs), shorter sleeps take their real time.
-const SKIPPED_SLEEP_MIN: Duration = Duration::from_secs(2);
-
 /// The real machine with clocks that a test can advance. It is for tests with real sockets, in which the paused time
 /// of tokio would jump while a socket is busy. Clones share their clocks.
 ///
@@ -32,7 +29,6 @@ const SKIPPED_SLEEP_MIN: Duration = Duration::from_secs(2);
 pub struct SkippingHost {
     real: Arc<dyn Host>,
     skipped: watch::Sender<Duration>,
-    has_real_costs: bool,
     /// By how much the wall clock differs from the real one, apart from skips.
     wall_shift_ms: i64,
 }
@@ -45,14 +41,7 @@ impl SkippingHost {
     pub fn current() -> Self {
         let real = Arc::new(TokioHost::current());
         let skipped = watch::Sender::default();
-        Self { real, skipped, has_real_costs: false, wall_shift_ms: 0 }
-    }
-
-    /// Keeps the performance of the real host, for benchmarks. A node gets the same threads with the same priorities,
-    /// and sleeps below two seconds are not skipped.
-    #[must_use]
-    pub fn with_real_costs(self) -> Self {
-        Self { has_real_costs: true, ..self }
+        Self { real, skipped, wall_shift_ms: 0 }
     }
 
     /// Sets the wall clock to `wall_ms`, from which it runs on. A test of stored data then does not depend on today's
@@ -78,19 +67,6 @@ impl Host for SkippingHost {
         self.real.spawn_thread(name, task)
     }
 
-    fn spawn_behind(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
-        if self.has_real_costs {
-            self.real.spawn_behind(name, task)
-        } else {
-            self.real.spawn_thread(name, task)
-        }
-    }
-
-    fn thread(&self, name: &'static str) -> Option<Arc<dyn Host>> {
-        let real = self.has_real_costs.then(|| self.real.thread(name))??;
-        Some(Arc::new(Self { real, ..self.clone() }))
-    }
-
     fn now(&self) -> Duration {
         self.real.now() + *self.skipped.borrow()
     }
@@ -101,9 +77,6 @@ impl Host for SkippingHost {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        if self.has_real_costs && duration < SKIPPED_SLEEP_MIN {
-            return self.real.sleep(duration);
-        }
         let host = self.clone();
         let mut skips = self.skipped.subscribe();
         let until = self.now().saturating_add(duration);

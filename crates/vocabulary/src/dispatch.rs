@@ -149,12 +149,6 @@ pub fn check<M: Message>(message: &M) -> Result<(), Fault> {
     faults.into_fault().map_or(Ok(()), Err)
 }
 
-/// The answer of a handler of `M` that panicked.
-#[cold]
-pub fn handler_panicked<M: Message, R, E>(panic: &str) -> Answer<R, E> {
-    Err(Failure::Fault(panicked(M::NAME, panic)))
-}
-
 #[cold]
 pub(crate) fn panicked(name: &str, panic: &str) -> Fault {
     let message = format!("the handler of `{name}` panicked: {panic}");

@@ -54,7 +54,7 @@ pub use context::{
 };
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
-    TypeMap, check, deliver_recorded, handler_panicked, panic_message,
+    TypeMap, check, deliver_recorded, panic_message,
 };
 #[doc(hidden)]
 pub use dispatch::{SideEffects, count_call, count_side_effects, within_layers};

@@ -248,16 +248,6 @@ impl<P: Projection> ViewCell<P> {
         )
     }
 
-    /// A new cell with the state that [`save`](Self::save) has encoded as `bytes`, folded up to `offset`. None
-    /// if the projection has no checkpoints. Panics of the projection are not caught.
-    ///
-    /// # Errors
-    /// When the bytes cannot be decoded.
-    pub fn restored(offset: Offset, bytes: &[u8]) -> Result<Option<Self>, DecodeError> {
-        let restored = restore_stored::<P>(bytes)?;
-        Ok(restored.map(|state| Self { offset: AtomicU64::new(offset.0), ..Self::new(state) }))
-    }
-
     /// Folds `events`, which are all up to `upto`. Panics of the projection are not caught.
     ///
     /// # Errors

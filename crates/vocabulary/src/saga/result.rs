@@ -85,36 +85,20 @@ impl StepResult {
     /// Runs one attempt at a job or a step, and encodes its answer.
     ///
     /// # Errors
-    /// As for [`of_attempt`](Self::of_attempt), or when the attempt is postponed.
-    pub async fn attempt<F: Format, T: Wire, E: DomainError>(
-        answer: impl Future<Output = Answer<T, E>>,
-    ) -> Result<Self, AttemptError> {
-        Self::attempt_with_fault::<F, T, E>(answer).await.map_err(|failed| failed.error)
-    }
-
-    /// As [`attempt`](Self::attempt), and keeps the fault of an error; called by the runtime.
+    /// For a fault that is not [permanent](Fault::is_permanent), a transient rejection, an answer that cannot be
+    /// recorded, and an attempt that is postponed.
     #[doc(hidden)]
-    pub async fn attempt_with_fault<F: Format, T: Wire, E: DomainError>(
+    pub async fn attempt<F: Format, T: Wire, E: DomainError>(
         answer: impl Future<Output = Answer<T, E>>,
     ) -> Result<Self, FailedAttempt> {
         let (answer, postponed) = CallSite::Attempt.scope(answer).await;
-        match (Self::of_attempt_with_fault::<F, T, E>(answer), postponed) {
+        match (Self::of_attempt::<F, T, E>(answer), postponed) {
             (Err(failed), Some(wait)) => Err(failed.postponed(wait)),
             (result, _) => result,
         }
     }
 
-    /// Encodes the answer of one attempt at a step.
-    ///
-    /// # Errors
-    /// For a fault that is not [permanent](Fault::is_permanent), a transient rejection, and an answer that cannot be recorded.
-    pub fn of_attempt<F: Format, T: Wire, E: DomainError>(
-        answer: Answer<T, E>,
-    ) -> Result<Self, AttemptError> {
-        Self::of_attempt_with_fault::<F, T, E>(answer).map_err(|failed| failed.error)
-    }
-
-    fn of_attempt_with_fault<F: Format, T: Wire, E: DomainError>(
+    fn of_attempt<F: Format, T: Wire, E: DomainError>(
         answer: Answer<T, E>,
     ) -> Result<Self, FailedAttempt> {
         match answer {

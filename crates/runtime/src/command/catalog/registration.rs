@@ -69,7 +69,7 @@ impl Catalog {
                     has_replied = answer.is_ok();
                     answer
                 };
-                let attempt = StepResult::attempt_with_fault::<M::Format, _, _>(answer).await;
+                let attempt = StepResult::attempt::<M::Format, _, _>(answer).await;
                 match attempt.map_err(AttemptFailure::from) {
                     Err(error) if has_replied => PlainAttempt::UnreadableReply(error),
                     result => PlainAttempt::Ended(result),
