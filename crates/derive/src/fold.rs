@@ -7,12 +7,13 @@ mod source;
 pub(crate) mod table;
 
 use proc_macro2::{Ident, TokenStream};
-use quote::quote;
+use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Attribute, ImplItem, ImplItemFn, ItemImpl, ReceiverKind, ReturnType, Type};
 
 use crate::syntax::block::{arguments, cfgs, check_not_generic, returns_nothing, same_tokens};
 use crate::syntax::errors::Errors;
+use crate::syntax::spans::located;
 
 /// One method that folds one type of event.
 pub(crate) struct FoldMethod {
@@ -98,6 +99,29 @@ pub(crate) fn assertion(root: &TokenStream, steps: &[FoldMethod]) -> Option<Toke
             };
         }
     })
+}
+
+/// Generates the constant `EVENTS` of a projection or a table.
+fn event_names(root: &TokenStream, steps: &[FoldMethod]) -> TokenStream {
+    let names = steps
+        .iter()
+        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
+    quote! {
+        const EVENTS: &'static [&'static str] = {
+            const NAMES: &[&[&str]] = &[#(#names),*];
+            &#root::__private::join_names::<{ #root::__private::count_names(NAMES) }>(NAMES)
+        };
+    }
+}
+
+/// Generates an `if` for each event. `call` makes its body from the method and the arguments.
+fn arms(steps: &[FoldMethod], call: fn(&Ident, TokenStream) -> TokenStream) -> TokenStream {
+    let arms = steps.iter().map(|FoldMethod { method, event, meta, cfgs, .. }| {
+        let meta = meta.as_ref().map(|ty| quote_spanned!(located(ty.span())=> , &event.meta));
+        let call = call(method, quote!(&event.decode::<#event>()? #meta));
+        quote!(#(#cfgs)* if event.is::<#event>() { #call; })
+    });
+    arms.collect()
 }
 
 /// Generates `visit_events`, if there are events.

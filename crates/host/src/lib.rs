@@ -58,5 +58,5 @@ pub use text::{
     trimmed, without_mark,
 };
 pub use timeout::{Elapsed, Timeout, timeout};
-pub use tokio_host::TokioHost;
+pub use tokio_host::{TokioHost, TokioTask};
 pub use variable_name::{folded_name, visible_name};

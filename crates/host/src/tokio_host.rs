@@ -174,10 +174,12 @@ impl TaskHandle for ThreadTask {
     }
 }
 
-/// A task on the runtime of the host.
-struct TokioTask {
-    name: &'static str,
-    handle: JoinHandle<()>,
+/// A task on a tokio runtime; also used by the virtual host.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct TokioTask {
+    pub name: &'static str,
+    pub handle: JoinHandle<()>,
 }
 
 impl TaskHandle for TokioTask {

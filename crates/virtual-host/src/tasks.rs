@@ -1,8 +1,4 @@
-use std::pin::Pin;
-use std::task::{Context, Poll};
-
-use catga_host::{TaskEnd, TaskHandle};
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::task::AbortHandle;
 
 /// The tasks of a machine, to abort them together.
 #[derive(Debug, Default)]
@@ -29,27 +25,5 @@ impl Tasks {
 
     fn forget_ended(&mut self) {
         self.0.retain(|(_, task)| !task.is_finished());
-    }
-}
-
-/// The handle of a spawned task.
-#[derive(Debug)]
-pub(crate) struct SpawnedTask {
-    pub(crate) name: &'static str,
-    pub(crate) handle: JoinHandle<()>,
-}
-
-impl TaskHandle for SpawnedTask {
-    fn abort(&self) {
-        self.handle.abort();
-    }
-
-    fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<TaskEnd> {
-        let name = self.name;
-        Pin::new(&mut self.handle).poll(cx).map(|end| match end {
-            Ok(()) => TaskEnd::Finished,
-            Err(error) if error.is_cancelled() => TaskEnd::Aborted,
-            Err(error) => TaskEnd::Panicked(format!("task `{name}`: {error}")),
-        })
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task, TokioHost};
+use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task, TokioHost, TokioTask};
 use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -16,7 +16,7 @@ use crate::clock::START;
 use crate::disk::{Lost, SimDisk};
 use crate::network::{NetworkInterface, SimNetwork};
 use crate::process::Process;
-use crate::tasks::{SpawnedTask, Tasks};
+use crate::tasks::Tasks;
 
 /// A simulated machine for tests. Its clocks are virtual, its random numbers follow from a seed, and it can
 /// crash.
@@ -253,7 +253,7 @@ impl Host for VirtualHost {
         // Without the lock, because a stopped runtime drops the task at once.
         let handle = self.runtime.spawn(self.process.wrap(task));
         self.tasks.lock().add(name, handle.abort_handle());
-        Task::new(SpawnedTask { name, handle })
+        Task::new(TokioTask { name, handle })
     }
 
     fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {

@@ -81,8 +81,7 @@ impl<F: Format> Saga<F> {
         name: &(impl StreamKey + ?Sized),
         mut call: impl FnMut() -> C + Send + 's,
     ) -> Step<'s, Answer<T, E>> {
-        let call =
-            ExternalCall::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
+        let call = ExternalCall::new(move || Box::pin(StepResult::attempt::<F, T, E>(call())));
         let mut request = StepRequest::new(Action::Call, "run", 0);
         request.unread = Some(|reply| Shape::of::<F, T>().unread::<F>(reply, &[]));
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)

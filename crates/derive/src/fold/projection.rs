@@ -1,16 +1,14 @@
 //! `#[projection]`.
 
 use proc_macro2::TokenStream;
-use quote::{quote, quote_spanned};
-use syn::spanned::Spanned;
+use quote::quote;
 use syn::{LitBool, LitInt, LitStr, Type};
 
 use crate::fold::source::proof_constants;
-use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
+use crate::fold::{FoldKind, arms, assertion, event_names, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, or_default, stored_name, value, version};
-use crate::syntax::spans::located;
 
 const FOLD: FoldKind =
     FoldKind { attribute: "projection", can_construct: false, returns_rows: false };
@@ -62,19 +60,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let name = or_default(&name, quote!(""));
     let number = or_default(&number, quote!(1));
     let state = &block.self_ty;
-    let names = steps
-        .iter()
-        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
-    let arms = steps.iter().map(|step| {
-        let FoldMethod { method, event, meta, cfgs, .. } = step;
-        let meta = meta.as_ref().map(|ty| quote_spanned!(located(ty.span())=> , &event.meta));
-        quote! {
-            #(#cfgs)*
-            if event.is::<#event>() {
-                Self::#method(self, &event.decode::<#event>()? #meta);
-            }
-        }
-    });
+    let events = event_names(&root, &steps);
+    let arms = arms(&steps, |method, arguments| quote!(Self::#method(self, #arguments)));
     let visits = visits(&root, &steps);
     let assertion = assertion(&root, &steps);
     let proof = proof_constants(&block, accept.as_ref());
@@ -88,16 +75,13 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             const VERSION: u32 = #number;
             #proof
             const NEEDS_FORGOTTEN: bool = #needs_forgotten;
-            const EVENTS: &'static [&'static str] = {
-                const NAMES: &[&[&str]] = &[#(#names),*];
-                &#root::__private::join_names::<{ #root::__private::count_names(NAMES) }>(NAMES)
-            };
+            #events
             fn fold(
                 &mut self,
                 event: &#root::RecordedEvent,
             ) -> ::core::result::Result<(), #root::FoldError> {
                 // Other events are ignored.
-                #(#arms)*
+                #arms
                 ::core::result::Result::Ok(())
             }
             #visits

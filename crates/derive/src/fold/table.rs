@@ -3,15 +3,13 @@
 use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::parse::ParseStream;
-use syn::spanned::Spanned;
 use syn::{LitBool, LitInt, LitStr};
 
 use crate::fold::source::{proof_constants, statements};
-use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
+use crate::fold::{FoldKind, arms, assertion, event_names, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{Options, value, version};
-use crate::syntax::spans::located;
+use crate::syntax::options::{Options, or_default, value, version};
 
 const FOLD: FoldKind = FoldKind { attribute: "table", can_construct: false, returns_rows: true };
 
@@ -66,23 +64,12 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     }
 
     let root = attribute.root();
-    let name = name.map_or_else(|| quote!(""), |name| quote!(#name));
-    let number = number.map_or_else(|| quote!(1), |number| quote!(#number));
+    let name = or_default(&name, quote!(""));
+    let number = or_default(&number, quote!(1));
     let schema = schema.map_or_else(|| quote!(""), |schema| schema_text(&schema));
     let projection = &block.self_ty;
-    let names = steps
-        .iter()
-        .map(|FoldMethod { event, cfgs, .. }| quote!(#(#cfgs)* <#event as #root::Event>::NAMES));
-    let arms = steps.iter().map(|step| {
-        let FoldMethod { method, event, meta, cfgs, .. } = step;
-        let meta = meta.as_ref().map(|ty| quote_spanned!(located(ty.span())=> , &event.meta));
-        quote! {
-            #(#cfgs)*
-            if event.is::<#event>() {
-                rows = rows.and(Self::#method(&event.decode::<#event>()? #meta));
-            }
-        }
-    });
+    let events = event_names(&root, &steps);
+    let arms = arms(&steps, |method, arguments| quote!(rows = rows.and(Self::#method(#arguments))));
     let proof = proof_constants(&block, accept.as_ref());
     let statements = statements(&block);
     let assertion = assertion(&root, &steps);
@@ -98,16 +85,13 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             const NEEDS_FORGOTTEN: bool = #needs_forgotten;
             const STATEMENTS: &'static [&'static str] = &[#(#statements),*];
             const SCHEMA: &'static str = #schema;
-            const EVENTS: &'static [&'static str] = {
-                const NAMES: &[&[&str]] = &[#(#names),*];
-                &#root::__private::join_names::<{ #root::__private::count_names(NAMES) }>(NAMES)
-            };
+            #events
             fn fold(
                 event: &#root::RecordedEvent,
             ) -> ::core::result::Result<#root::Rows, #root::FoldError> {
                 let mut rows = #root::Rows::none();
                 // Other events are ignored.
-                #(#arms)*
+                #arms
                 ::core::result::Result::Ok(rows)
             }
             #visits
