@@ -177,7 +177,8 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     pub fn then_as_recorded(self) -> Self {
         let Some(outcome) = &self.given.outcome else {
             panic!(
-                "there is no recorded outcome: export the incident with `--before`, and load it with `incident`"
+                "there is no recorded outcome: export the incident with `--before`, and load it with `incident`. An \
+                 export has no outcome if some of the command's events or saga steps are forgotten"
             )
         };
         let describe = |event: &NewEvent| describe_without_secrets(event, outcome.at);

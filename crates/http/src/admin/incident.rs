@@ -150,6 +150,7 @@ impl Selection {
         };
 
         let mut found = Vec::new();
+        let mut begun = BTreeSet::new();
         let mut bytes = 0;
         for reader in readers {
             let mut events = reader.before(before);
@@ -158,7 +159,8 @@ impl Selection {
                 for event in page.events {
                     if Incident::includes(&event) || streams.contains(&event.meta.stream) {
                         bytes += event.payload.len() + EVENT_BYTES_MIN;
-                        found.push(Incidents(node).with_owner(&event).await?);
+                        let is_first = begun.insert(event.meta.stream.clone());
+found.push(Incidents(node).with_owner(event, is_first).await?);
                     }
                 }
                 if bytes > Incident::BYTES_MAX {

@@ -19,7 +19,7 @@ use crate::sagas::operators::incident::{Incident, IncidentOutcome};
 pub struct Incidents<'n>(pub &'n Node);
 
 impl Incidents<'_> {
-    /// What the effect at `offset` has recorded; `None` if there is no such effect.
+    /// What the effect at `offset` has recorded; `None` if there is no such effect, or if a part of it is forgotten.
     ///
     /// # Errors
     /// When the journal cannot be read.
@@ -27,7 +27,7 @@ impl Incidents<'_> {
         let mut search = EffectSearch::between(Offset(offset.0.saturating_sub(1)), offset);
         search.label = |write| RecordedOutcome::code_in(write).map(str::to_owned);
         let effect = self.0.0.context.journal.find_effect(&mut search).await?;
-        Ok(effect.map(|effect| IncidentOutcome {
+        Ok(effect.filter(|effect| !effect.has_forgotten).map(|effect| IncidentOutcome {
             at: effect.at,
             principal: effect.metadata.principal,
             tenant: effect.metadata.tenant,
@@ -38,12 +38,18 @@ impl Incidents<'_> {
         }))
     }
 
-    /// Gives `event` the owner of its stream as its tenant, if it was recorded without one.
+    /// Gives `event` the owner of its stream as its tenant, if it has no tenant or is the stream's first exported event.
+    /// A replay takes the owner from the first event.
     ///
     /// # Errors
     /// When the journal cannot be read.
-    pub async fn with_owner(self, event: &RecordedEvent) -> Result<RecordedEvent, Fault> {
-        Ok(self.0.0.commands.streams.tenants.with_owner(event).await?.into_owned())
+    pub async fn with_owner(self, mut event: RecordedEvent, is_first: bool) -> Result<RecordedEvent, Fault> {
+        let tenants = &self.0.0.commands.streams.tenants;
+        if (is_first || event.meta.tenant.is_none()) && tenants.separates(event.meta.stream.category()) {
+            let owner = Box::pin(tenants.owner(&event.meta.stream)).await?;
+            event.meta.tenant = owner.flatten();
+        }
+        Ok(event)
     }
 
     /// Records `events` of another journal in their effects, with their times and callers. It checks no tenant, since

@@ -5,9 +5,9 @@ use std::time::Duration;
 use catga::admin::People;
 use catga::http::Routes;
 use catga::prelude::*;
-use catga::{Builder, NodeHandle, Personal, RootKeys};
+use catga::{Builder, Limits, NodeHandle, Personal, RootKeys};
 
-use super::{Charge, Charged, Hotel, Note, Room, failure, given_file, hotel};
+use super::{Book, Charge, Charged, Hotel, Note, Room, failure, given_file, hotel};
 use crate::fixture::Site;
 
 /// Moves the bill of one room to another, for the fee that a third room has been charged.
@@ -172,6 +172,23 @@ fn another_rejection_is_not_the_recorded_outcome() {
     let message = failure(|| replay(&empty).then_as_recorded());
     assert!(message.contains("the rejection `room.unpaid`"), "{message}");
     assert!(message.contains("the file lacks: `room/7`."), "{message}");
+}
+
+#[test]
+fn a_forgotten_outcome_is_not_exported() {
+    let file = catga_testkit::run(1, async |host| {
+        let mut limits = Limits::default();
+        limits.ended_sagas = Duration::from_secs(5);
+        let site = Site::one(&host, hotel(Hotel::First).limits(limits), Routes::new("Hotel")).await;
+        let booked = site.nodes[0].send(Book { room: 7 }).key("k").principal("ann");
+        booked.deadline(Duration::from_secs(60)).await.expect("it is booked");
+        let steps = site[0].json("/cluster/history/events?stream=catga.saga/room.book/k/ann").await;
+        let position = steps["events"][0]["position"].as_str().expect("a position");
+        host.advance(Duration::from_secs(120)).await;
+        site[0].get(&format!("/cluster/incident?before={position}")).await.text
+    });
+    let replay = || given_file(&file).when(&Hotel::First, Charge { room: 7, cents: 3 });
+    assert!(failure(|| replay().then_as_recorded()).contains("are forgotten"));
 }
 
 #[test]
