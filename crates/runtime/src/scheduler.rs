@@ -143,7 +143,7 @@ impl Scheduler {
     ) -> Arc<Self> {
         // From 1 ms to 9 minutes.
         let lateness = Histogram::new(exponential_buckets(1e-3, 2.0, 20));
-        let help = "Time from when a timer or a delayed send was due until it started";
+        let help = "Time from when a timer or a delayed job was due until it started";
         metrics.register(|registry| {
             registry.register_with_unit("agenda_late", help, Unit::Seconds, lateness.clone());
         });

@@ -27,7 +27,7 @@ use crate::{Given, block_on};
 /// A saga under test, from [`Given::when_saga`].
 ///
 /// Each run has its own node and service, and virtual time. It ends a day after the last saga ends, so that late
-/// compensations and the sends of that day have run.
+/// compensations and the jobs of that day have run.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -186,7 +186,7 @@ impl<S: Service, C: Command> SagaTest<S, C> {
     /// Runs the saga without a fault and then with each, and gives `check` the end of each run.
     ///
     /// # Panics
-    /// If `check` panics, if a saga is paused or stuck or does not end, or if a send is a dead letter. The message names
+    /// If `check` panics, if a saga is paused or stuck or does not end, or if a job is a dead letter. The message names
     /// the faults of that run. Also if no run has the step of a rejection, if the report cannot be written, and in an
     /// asynchronous test.
     #[track_caller]

@@ -90,7 +90,7 @@ pub fn serialize_password<S: Serializer>(password: &str, serializer: S) -> Resul
         Passwords::Clear => serializer.serialize_str(password),
         Passwords::Blank => serializer.serialize_str(""),
         Passwords::Refused => Err(S::Error::custom(
-            "a `Password` is never stored, so it cannot be part of an event, a reply, a send or a saga; use a slow, \
+            "a `Password` is never stored, so it cannot be part of an event, a reply, a job or a saga; use a slow, \
              salted hash of it there",
         )),
     }

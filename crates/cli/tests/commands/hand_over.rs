@@ -50,7 +50,7 @@ async fn an_operator_hands_a_module_over() -> Result<(), Box<dyn Error>> {
     billing.prints("backup", "backup 1 ");
     billing.fails("imports hand-over bnak", "does not import `bnak`");
     billing.fails("imports hand-over bank", "--with-sends none");
-    billing.fails("imports hand-over bank --with-sends interests", "matches a send");
+    billing.fails("imports hand-over bank --with-sends interests", "matches a job");
     let text = billing.run("imports hand-over bank --with-sends fee&tax --with-sends interest")?;
     assert!(text.contains("backup 2\nmoved sagas: 0\nmoved sends: 2\n"), "{text}");
     assert!(text.contains(":\n  rent-1\n\n"), "{text}");

@@ -139,7 +139,7 @@ async fn list(request: &mut AdminRequest) -> Answer {
     let sends = request.checked()?.node.sends();
     // By the place at which a page begins, a viewer could guess the names.
     if request.is_viewer() && !from.is_empty() {
-        return Err(Fault::invalid("a viewer gets only the first page of sends").into());
+        return Err(Fault::invalid("a viewer gets only the first page of jobs").into());
     }
 
     let page = sends.find(&filter, &from, limit).await?;
@@ -210,7 +210,7 @@ pub(super) async fn listed_name(request: &mut AdminRequest) -> Result<String, Re
             let message = format!("this name fits two sends: write {first} or {second}");
             Fault::new(FaultCode::WrongState, message)
         }
-        _ => Fault::new(FaultCode::NotFound, format!("`{tenant}` has no send {name}")),
+        _ => Fault::new(FaultCode::NotFound, format!("`{tenant}` has no job {name}")),
     };
     Err(fault.into())
 }
@@ -229,7 +229,7 @@ pub(super) async fn changed_name(
 ) -> Result<String, Fault> {
     let Ok(job) = node.sends().get(&name).await else { return Ok(name) };
     if version.is_some() && job.name != name {
-        let message = format!("no send is listed as {name}, but one as {}", job.name);
+        let message = format!("no job is listed as {name}, but one as {}", job.name);
         return Err(Fault::new(FaultCode::NotFound, message));
     } else if version.is_some() {
         return Ok(name);

@@ -237,7 +237,7 @@ async fn list(request: &mut AdminRequest) -> Answer {
         filter.check_for_viewer()?;
         // By trying beginnings of pages, a viewer could guess the names of jobs.
         if from.starts_with(JOB_PREFIX) {
-            return Err(Fault::invalid("a viewer cannot begin a page at a send").into());
+            return Err(Fault::invalid("a viewer cannot begin a page at a job").into());
         }
     }
 

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 /// The secret of a session or a link. Record its [`hash`](Self::hash), and find the session by that.
 ///
 /// It follows the rules of a `Password`: it reaches the handler of its message, but no log and no disk. So an event, a
-/// reply, a send or a saga with a token fails.
+/// reply, a job or a saga with a token fails.
 ///
 /// ```
 /// use catga::http::SecretToken;

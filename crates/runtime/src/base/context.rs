@@ -85,7 +85,7 @@ impl NodeContext {
     pub(crate) fn check_jobs(&self) -> Result<(), Fault> {
         if self.journal.time_ms().is_none() {
             return Err(Fault::internal(
-                "the journal of this backend supports no sends, schedules and sagas",
+                "the journal of this backend supports no jobs, schedules and sagas",
             ));
         }
         Ok(())

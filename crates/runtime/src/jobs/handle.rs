@@ -290,7 +290,7 @@ impl<'a> Sends<'a> {
             let journal = self.0.scheduler.node.current_journal().await?;
             let found = StoredJob::read(journal, name).await?;
             found.ok_or_else(|| {
-                let message = format!("there is no send {name}; it may have run or been discarded");
+                let message = format!("there is no job {name}; it may have run or been discarded");
                 Fault::new(FaultCode::NotFound, message).of_call()
             })
         })

@@ -147,7 +147,7 @@ pub(super) async fn attempt(
         removal.put(key, value);
     }
     if has_expired && is_withdrawn(&answer) {
-        let error = AttemptFailure::permanent_because("the send has expired".to_owned());
+        let error = AttemptFailure::permanent_because("the job has expired".to_owned());
         return Err(error.with_own(OwnError::Expired));
     }
     let waits_for_saga = job.or_else.is_some() || job.schedule.is_some();
@@ -273,11 +273,11 @@ fn result_of_job(answer: WorkAnswer, remote: &RemoteWork) -> StepResult {
             return StepResult::Reply(Default::default());
         }
         WorkAnswer::Recorded { result, .. } => return result,
-        WorkAnswer::Withdrawn(_) => Fault::new(FaultCode::WrongState, "the send was withdrawn"),
+        WorkAnswer::Withdrawn(_) => Fault::new(FaultCode::WrongState, "the job was withdrawn"),
         WorkAnswer::Expired => Fault::new(
             FaultCode::Expired,
             format!(
-                "the send has had no answer from `{}` for a week; check there whether it has run, and then discard it",
+                "the job has had no answer from `{}` for a week; check there whether it has run, and then discard it",
                 remote.application
             ),
         ),

@@ -136,7 +136,7 @@ fn context_of_call(job: &JobRecord, key: &str) -> Box<Context> {
 
 fn payload_mismatch(id: &SagaId) -> Fault {
     let message = format!(
-        "saga {id} has begun with another payload; discard this send, and use a new key if it is new work"
+        "saga {id} has begun with another payload; discard this job, and use a new key if it is new work"
     );
     Fault::new(FaultCode::PayloadMismatch, message)
 }

@@ -177,7 +177,7 @@ async fn find_own(jobs: &JobRuntime, name: &str, command: &str) -> Result<Option
     let wanted = Wanted { command, tenant: tenant.as_deref(), owner: Some(&*principal) };
     match find(jobs, name, wanted).await? {
         Some(Found::Pending { keeps_status: false, .. }) => Err(Fault::internal(format!(
-            "a send of `{command}` keeps no status, and would not be found after its end; add `.keep_status(…)`"
+            "a job of `{command}` keeps no status, and would not be found after its end; add `.keep_status(…)`"
         ))),
         found => Ok(found),
     }
@@ -269,7 +269,7 @@ fn decode<C: Command>(
 
 fn answer_lost(name: &str) -> Fault {
     let message = format!(
-        "the handler of the send {name} has answered, but its answer exceeds `limits.answer_bytes` or cannot be encoded"
+        "the handler of the job {name} has answered, but its answer exceeds `limits.answer_bytes` or cannot be encoded"
     );
     Fault::new(FaultCode::AnswerTooLarge, message)
 }

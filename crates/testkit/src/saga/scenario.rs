@@ -145,7 +145,7 @@ impl Scenario {
         }
         let dead = saga.node.letters().with_kinds(&[LetterKind::Send]);
         if let Some(send) = dead.list("", 1).await.map_err(node_failed)?.items.pop() {
-            return Err(format!("the send of `{}` is a dead letter: {}", send.source, send.error));
+            return Err(format!("the job of `{}` is a dead letter: {}", send.source, send.error));
         }
         events_after(&saga.node, saga.given_upto).await.map_err(node_failed)
     }

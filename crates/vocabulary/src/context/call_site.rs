@@ -13,7 +13,7 @@ pub enum CallSite {
     Other,
     /// A handler with a `Tx`, which runs again after each conflict.
     Transaction,
-    /// An attempt at a delivery, a send or a step, which the node retries.
+    /// An attempt at a delivery, a job or a step, which the node retries.
     Attempt,
 }
 

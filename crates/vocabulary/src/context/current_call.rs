@@ -196,7 +196,7 @@ fn inheritable(context: &Context) -> Context {
 impl Context {
     /// The context of the call whose handler, layer, subscriber or saga is running: the caller with its tenant and
     /// grants, the correlation id, the trace, and what is left of a deadline that the caller has set. It is empty
-    /// outside of a call. In a subscriber, a send or a step, it also has the cause from which sagas count events.
+    /// outside of a call. In a subscriber, a job or a step, it also has the cause from which sagas count events.
     ///
     /// A message that the handler sends inherits these. A task that it spawns does not, so pass the context on:
     ///

@@ -135,7 +135,7 @@ impl Tx {
     /// # }
     /// ```
     pub fn unsend(&mut self, name: &(impl StreamKey + ?Sized)) {
-        let invalid = |why| Fault::invalid(format!("cannot remove a send: {why}"));
+        let invalid = |why| Fault::invalid(format!("cannot remove a job: {why}"));
         self.stage_send(checked_name(name).map(StagedSend::Unsend).map_err(invalid));
     }
 

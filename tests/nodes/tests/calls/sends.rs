@@ -60,7 +60,7 @@ fn a_send_is_done_once_its_saga_has_begun_and_the_callee_reports_a_failure() {
         send(&shop, Transact::SendTransfer(2)).await;
         shop.pass(SECOND).await;
         assert_eq!((waiting(&shop).await, charges(shop.node(PAYMENTS)).await), (vec![], vec![7]));
-        shop.assert_finds(PAYMENTS, "which a send has begun, has failed").await;
+        shop.assert_finds(PAYMENTS, "which a job has begun, has failed").await;
     });
 }
 

@@ -57,7 +57,7 @@ fn the_timeout_of_a_send_replaces_the_limits_of_the_node() {
         host.sleep(MINUTE).await;
         assert_eq!(server.attempts(HANGING), [(1, 0), (2, 3), (3, 6)]);
         let error = node.sends().get("mail/504").await.expect("it is dead").last_error;
-        assert!(error.is_some_and(|error| error.contains("the send's `attempt_timeout`")));
+        assert!(error.is_some_and(|error| error.contains("the job's `attempt_timeout`")));
 
         let sent = server.transact(&node, |tx| {
             let short = tx.send(Book { invoice: HANGING }).named("short");

@@ -424,7 +424,7 @@ fn what_cannot_work_is_refused_before_the_commit() {
             tx.send(renew("a")).named(NAME);
         };
         let why = refusal(&app, both).await;
-        assert!(why.contains("give the send another name"), "{why}");
+        assert!(why.contains("give the job another name"), "{why}");
         assert_eq!(names(app.node()).await, [""; 0]);
 
         commit(&app, |tx| _ = tx.schedule(NAME, hourly(), renew("a"))).await;

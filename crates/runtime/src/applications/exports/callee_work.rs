@@ -375,7 +375,7 @@ impl<'a> CalleeWork<'a> {
             let limit = time_limit.unwrap_or(node.context.limits.attempt_timeout);
             let timed_out = |_| {
                 let why = match time_limit {
-                    Some(_) => format!("{TIMED_OUT} {limit:?} (the limit of the send or the step)"),
+                    Some(_) => format!("{TIMED_OUT} {limit:?} (the limit of the job or the step)"),
                     None => Interrupted::TimedOut(limit).to_string(),
                 };
                 Fault::internal(why).with_outcome(Outcome::Unknown).into()

@@ -15,7 +15,7 @@ use crate::{EventSet, Shards, StartFault};
 /// Each caller of an export may use everything in that export, for all tenants. To give two callers different rights,
 /// declare an export for each.
 ///
-/// The edge layers of this application run for each call, work item and saga step, except for the items and steps of
+/// The edge layers of this application run for each call, job and saga step, except for the jobs and steps of
 /// its other shards.
 ///
 /// # Example

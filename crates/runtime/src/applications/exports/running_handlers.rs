@@ -53,14 +53,14 @@ pub(super) struct RunningHandler<'a> {
     handlers: &'a RunningHandlers,
     key: String,
     /// If the work item is a job, its command. It is set once `admit` has counted the item in [`State::sends`].
-    send: Option<&'static str>,
+    job_command: Option<&'static str>,
 }
 
 impl RunningHandlers {
     /// Marks the work item with `key` as running. Returns `None` if the item already runs on this node.
     pub(super) fn enter(&self, key: &str) -> Option<RunningHandler<'_>> {
         let is_new = self.0.lock().running.insert(key.to_owned());
-        is_new.then(|| RunningHandler { handlers: self, key: key.to_owned(), send: None })
+        is_new.then(|| RunningHandler { handlers: self, key: key.to_owned(), job_command: None })
     }
 
     /// True if the work item with `key` is marked as running.
@@ -119,12 +119,12 @@ impl RunningHandlers {
 }
 
 impl RunningHandler<'_> {
-    /// Fails with `overloaded` unless one more handler may begin. If the work item is a job, `send` is its command, and
+    /// Fails with `overloaded` unless one more handler may begin. If the work item is a job, `job_command` is its command, and
     /// the item then counts towards `limits.sends_running`.
     pub(super) fn admit(
         &mut self,
         node: &NodeContext,
-        send: Option<&'static str>,
+        job_command: Option<&'static str>,
     ) -> Result<(), Fault> {
         let overloaded = |message| Err(Fault::new(FaultCode::Overloaded, message));
         let mut state = self.handlers.0.lock();
@@ -133,7 +133,7 @@ impl RunningHandler<'_> {
             return overloaded(format!("the callee runs {RUNNING_MAX} jobs without a `Tx`"));
         }
 
-        let Some(command) = send else { return Ok(()) };
+        let Some(command) = job_command else { return Ok(()) };
         let most = node.limits.sends_running;
         let count = state.sends.entry(command).or_default();
         if *count >= most {
@@ -142,7 +142,7 @@ impl RunningHandler<'_> {
             ));
         }
         *count += 1;
-        self.send = send;
+        self.job_command = job_command;
         Ok(())
     }
 
@@ -161,7 +161,7 @@ impl Drop for RunningHandler<'_> {
     fn drop(&mut self) {
         let mut state = self.handlers.0.lock();
         state.running.remove(&self.key);
-        if let Some(count) = self.send.and_then(|command| state.sends.get_mut(command)) {
+        if let Some(count) = self.job_command.and_then(|command| state.sends.get_mut(command)) {
             *count -= 1;
         }
     }

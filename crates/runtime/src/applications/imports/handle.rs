@@ -155,7 +155,7 @@ impl ImportHandle {
         Ok(all)
     }
 
-    /// Accepts the present journal of the imported application, for example after a restore, so that sends, saga steps
+    /// Accepts the present journal of the imported application, for example after a restore, so that jobs, saga steps
     /// and the copying of events continue. It repairs nothing, and returns what is [`lost`](Self::lost). If the
     /// imported application has forgotten events before they were copied, copying continues without them.
     ///
@@ -179,7 +179,7 @@ impl ImportHandle {
     ///
     /// It makes a backup from which the new application is restored. The sagas and jobs that move are ended here, and
     /// continue there. They are the ones that this program can neither run locally nor pass on to an import, and the
-    /// sends whose names begin with one of `send_prefixes`. After a failure, call it again.
+    /// jobs whose names begin with one of `send_prefixes`. After a failure, call it again.
     ///
     /// Until the hand-over, `/health` names the module's work, also as `rehearsal-failed`. The jobs of an interrupted
     /// hand-over are `restored-jobs-held`. No backup is removed until the new application has answered.

@@ -35,13 +35,13 @@ use crate::{EventSet, Shards, StartFault};
 ///   the nodes.
 /// - A query waits for a callee that restarts. Once the callee is known to be down for 5 s, new queries fail within
 ///   half a second.
-/// - A delivery, a work item or a step without a `Tx` is postponed if its call finds the callee down.
+/// - A delivery, a job or a step without a `Tx` is postponed if its call finds the callee down.
 ///
-/// # Items and saga steps
-/// All attempts at an item or a step go to the same application.
+/// # Jobs and saga steps
+/// All attempts at a job or a step go to the same application.
 ///
-/// - While the callee's saga or a slow handler runs, the item waits a tenth of its age between attempts, up to 10
-///   minutes. Its answer may be that late. These attempts do not count towards `limits.retry_period`.
+/// - While the callee's saga or a slow handler runs, the job or step waits a tenth of its age between attempts, up to
+///   10 minutes. Its answer may be that late. These attempts do not count towards `limits.retry_period`.
 /// - Before the callee repeats a handler without a `Tx`, it asks its other nodes whether they still run it. A node that
 ///   is unreachable or silent for 2 s counts as lost.
 /// - An attempt that has begun records its failure. So a callee that still responds, but whose handlers hang, costs

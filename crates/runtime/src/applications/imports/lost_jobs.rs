@@ -1,4 +1,4 @@
-//! Lists the jobs (sends, steps and compensations) between two applications that only one of them still has.
+//! Lists the jobs, steps and compensations between two applications that only one of them still has.
 //!
 //! Suppose that a saga of shard 1 debits an account there, and credits an account on shard 2. After a restore of
 //! shard 2, the credit is gone. After a restore of shard 1, the saga and its debit are gone, and the credit stays.
@@ -40,7 +40,7 @@ struct Loss<'a> {
 }
 
 impl Loss<'_> {
-    /// The job whose remaining effect is at `position`, without its saga or send.
+    /// The lost work whose remaining effect is at `position`, without the name of its saga or job.
     fn job(&self, position: Position, at: Timestamp) -> LostJob {
         LostJob {
             lost_by: self.lost_by,

@@ -2,7 +2,7 @@
 //!
 //! The `ImportRecord` stores the *incarnation* of the callee's journal, an id that changes with each restore. If the
 //! callee has another incarnation, it may have lost saga steps that it has answered, and events that were copied from
-//! it. Sends and steps to the callee then wait, and so does the copying of its events. The operator's command
+//! it. Jobs and steps to the callee then wait, and so does the copying of its events. The operator's command
 //! `imports lost` lists the losses, and `imports resume` stores them and records the new incarnation.
 
 use catga_host::BoxFuture;

@@ -150,8 +150,8 @@ pub(crate) async fn check_named_sends(
         return Ok(());
     }
     Err(refused(format!(
-        "the named sends {left:?} would stay here, and `{}` could neither replace nor remove them; move its own with \
-         `--with-sends PREFIX`, where each prefix matches a send, or keep all with `--with-sends none`",
+        "the named jobs {left:?} would stay here, and `{}` could neither replace nor remove them; move its own with \
+         `--with-sends PREFIX`, where each prefix matches a job, or keep all with `--with-sends none`",
         link.application
     )))
 }

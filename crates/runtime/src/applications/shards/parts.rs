@@ -335,7 +335,7 @@ impl Part<'_> {
                  declare `Sharded::PerShard`"
             ),
             Kind::Send => format!(
-                "the name and the concurrency of a send of `{name}` apply only within the shard that sends it. Give \
+                "the name and the concurrency of a job of `{name}` apply only within the shard that sends it. Give \
                  the commands that share a name or a limit the same key, and add `.sends::<…>()` with the sent command \
                  to the `Shards`"
             ),

@@ -72,6 +72,6 @@ catga_vocabulary::format_by!(Debug for JoinedWork<'_>, |work, f| f.debug_tuple("
 pub(crate) fn changed_meanwhile() -> Fault {
     Fault::new(
         FaultCode::Contention,
-        "the send, saga or inbox offset was changed concurrently; read its current state and try again",
+        "the job, saga or inbox offset was changed concurrently; read its current state and try again",
     )
 }

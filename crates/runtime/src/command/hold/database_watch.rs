@@ -1,4 +1,4 @@
-//! Makes subscribers, work items and the steps of sagas wait for a check of an inbox's database, while no connection of
+//! Makes subscribers, jobs and the steps of sagas wait for a check of an inbox's database, while no connection of
 //! that inbox on this node would notice that the database has gone back.
 //!
 //! After an outage, the program's pool may be back before the inbox. A database that does not answer stops no work: a

@@ -1,7 +1,7 @@
 //! Holds the journal if the server that stores it was restored from a dump, is a copy, or has lost commits.
 //!
 //! The journal records the server's *fingerprint*. A node compares it when it starts, and whenever it has connected to
-//! the server again. Until it has done so, it begins no work item and no step of a saga.
+//! the server again. Until it has done so, it begins no job and no step of a saga.
 
 use std::fmt;
 use std::sync::Arc;

@@ -113,7 +113,7 @@ pub(crate) async fn give_owners(
             (None, Some(_), None) => return Err(unsend_needs_tenant(name)),
             (None, Some(_), Some(command)) => {
                 return Err(Fault::invalid(format!(
-                    "cannot send `{command}`: a tenant has a send `{name}`; add `.tenant(…)`, or choose another name"
+                    "cannot send `{command}`: a tenant has a job `{name}`; add `.tenant(…)`, or choose another name"
                 )));
             }
             (Some(_), _, _) if tenant == owner => {
@@ -122,7 +122,7 @@ pub(crate) async fn give_owners(
             }
             (Some(_), None, _) if is_in_doubt => {
                 let message = format!(
-                    "the send `{name}` is older than the program's tenants; give it one with \
+                    "the job `{name}` is older than the program's tenants; give it one with \
                      `node.tenants().assign_job(…)` or `assign_all(…)`"
                 );
                 return Err(Fault::new(FaultCode::WrongState, message));
@@ -159,7 +159,7 @@ pub(crate) fn check_commands(sends: &[StagedSend]) -> Result<(), Fault> {
                 }
                 if has_recurred != recurs {
                     return Err(Fault::invalid(format!(
-                        "cannot send and schedule `{lost}` under the one name `{name}`; give the send another name"
+                        "cannot send and schedule `{lost}` under the one name `{name}`; give the job another name"
                     )));
                 }
             }
@@ -209,9 +209,9 @@ pub(crate) async fn check_replaced(
         let is_dead_letter = waiting.due.is_none();
         if is_dead_letter {
             tracing::warn!(
-                send = name,
+                job = name,
                 command = &lost,
-                "a new send replaces the dead letter of its name"
+                "a new job replaces the dead letter of its name"
             );
         }
 

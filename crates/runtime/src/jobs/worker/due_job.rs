@@ -48,11 +48,11 @@ use crate::scheduler::time::Now;
 use crate::scheduler::{NO_TIME_LIMIT, Scheduler};
 
 /// The error if a job has no saga key, and a saga with the job's id as its key exists already.
-const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
-                           `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
+const SAGA_EXISTS: &str = "an earlier job has begun its saga, as when an inbox runs a message again after \
+                           `remembered`; discard this job if it is a duplicate, or retry it to begin another saga";
 
 /// The error if a job has a saga key, but its command is not a saga.
-const NO_SAGA: &str = "it has a key, and its command is no saga of this application; retry this send to run it \
+const NO_SAGA: &str = "it has a key, and its command is no saga of this application; retry this job to run it \
                        without the key, or discard it";
 
 /// A job that this node is about to attempt.
@@ -186,7 +186,7 @@ impl DueJob<'_> {
             Interrupted::TimedOut(limit)
                 if self.job.record.policy().attempt_timeout().is_some() =>
             {
-                let text = format!("{TIMED_OUT} {limit:?} (the send's `attempt_timeout`)");
+                let text = format!("{TIMED_OUT} {limit:?} (the job's `attempt_timeout`)");
                 AttemptFailure::transient(WorkError { text, ..why.into() })
                     .with_own(OwnError::TimedOut)
             }
@@ -391,7 +391,7 @@ impl DueJob<'_> {
 /// The error if a job has a follow-up, and a later release has made its command a saga.
 #[cold]
 fn follows_saga(mut why: String) -> AttemptFailure {
-    why.push_str("; retry this send to begin the saga without its `or_else`, or discard it");
+    why.push_str("; retry this job to begin the saga without its `or_else`, or discard it");
     AttemptFailure::permanent_because(why).with_own(OwnError::FollowsSaga)
 }
 

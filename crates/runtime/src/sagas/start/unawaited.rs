@@ -78,7 +78,7 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
         };
 
         let message =
-            format!("saga {id}, which a send has begun, has failed {how}; see `sagas show`");
+            format!("saga {id}, which a job has begun, has failed {how}; see `sagas show`");
         // Each failure is also logged, since the finding names only the last saga of each command.
         let correlation_id = began.context.correlation.as_deref();
         tracing::warn!(correlation_id, "{message}");

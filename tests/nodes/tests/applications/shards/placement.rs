@@ -283,7 +283,7 @@ fn what_only_a_handler_knows_is_refused_at_each_use() {
             "the tag `member`",
             |shards| shards.tag("mem*", Sharded::PerShard),
         ),
-        (|| Deed::Remind, "a send of `club.do`", |shards| shards.sends::<Do>()),
+        (|| Deed::Remind, "a job of `club.do`", |shards| shards.sends::<Do>()),
     ];
     for (deed, text, declare) in cases {
         run(1, async |host| {
