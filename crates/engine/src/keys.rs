@@ -19,7 +19,8 @@ pub(crate) struct KeyAlias {
     pub(crate) since_ms: u64,
 }
 
-/// The idempotency keys of entries before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE). Each checkpoint contains them all.
+/// The idempotency keys that engine versions before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE) have recorded. Each
+/// checkpoint contains all of these keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
     aliases: ShardedMap<Arc<IdempotencyKey>, KeyAlias>,
@@ -56,11 +57,11 @@ impl Keys {
 
     /// Counts all keys, and the keys that have expired by `time_ms`.
     pub(crate) fn remembered(&self, time_ms: u64, limits: &Limits) -> RememberedKeys {
-        let is_over = |(since_ms, _): &(u64, _)| is_expired(*since_ms, time_ms, limits);
-        let next_over_ms = self.queue.front().map_or(0, |(since_ms, _)| {
+        let has_expired = |(since_ms, _): &(u64, _)| is_expired(*since_ms, time_ms, limits);
+        let next_expiry_ms = self.queue.front().map_or(0, |(since_ms, _)| {
             since_ms.saturating_add(limits.key_retention_ms).saturating_sub(time_ms)
         });
-        RememberedKeys { count: self.len(), over: self.queue.count_while(is_over), next_over_ms }
+        RememberedKeys { count: self.len(), expired: self.queue.count_while(has_expired), next_expiry_ms }
     }
 
     /// Records an alias. Returns false if it replaces an expired one.

@@ -4,20 +4,20 @@ pub struct RememberedKeys {
     /// All keys, including expired ones that are not removed yet.
     pub count: usize,
     /// Expired keys. The next entry removes at least as many of them as it can add.
-    pub over: usize,
+    pub expired: usize,
     /// The milliseconds until the oldest key expires; zero if it has, or there is none.
-    pub next_over_ms: u64,
+    pub next_expiry_ms: u64,
 }
 
 impl RememberedKeys {
     /// True if one more key fits into a limit of `most`.
     pub const fn have_room(&self, most: usize) -> bool {
-        self.count < most || self.over > 0
+        self.count < most || self.expired > 0
     }
 
     /// The number of keys that have not expired.
     pub const fn current(&self) -> usize {
-        self.count.saturating_sub(self.over)
+        self.count.saturating_sub(self.expired)
     }
 }
 

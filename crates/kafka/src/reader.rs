@@ -1,3 +1,5 @@
+//! Reads the records of one partition for an inbox, and reports the backlog.
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,20 +32,20 @@ pub(crate) struct PartitionReader {
     floor: u64,
     /// The offset of the next record, and its proof.
     next: Bookmark,
-    /// The offset that the inbox knows.
-    told: u64,
+    /// The offset that was last reported to the inbox.
+    reported_offset: u64,
     /// No committed record lies between `next` and this offset.
     passed: u64,
     /// True if the last news of the consumer was the end of the committed records.
     is_at_end: bool,
-    /// Since when records wait without news of the consumer.
+    /// Since when the partition has unread records, and the consumer has neither returned one nor advanced.
     silent_since: Option<Instant>,
-    /// The position of the consumer at the last survey. It passes aborted records without news.
+    /// The position of the consumer at the last survey. It also advances over aborted records, which are not returned.
     position: Option<i64>,
     /// The high watermark of the last survey.
     end: u64,
-    /// The backlog that the inbox knows.
-    reported: u64,
+    /// The backlog that was last reported to the inbox.
+    reported_backlog: u64,
 }
 
 impl PartitionReader {
@@ -81,16 +83,16 @@ impl PartitionReader {
             claim: None,
             floor,
             next,
-            told: removed.unwrap_or(from.offset),
+            reported_offset: removed.unwrap_or(from.offset),
             passed: 0,
             is_at_end: false,
             silent_since: None,
             position: None,
             end,
-            reported: end.saturating_sub(next.offset),
+            reported_backlog: end.saturating_sub(next.offset),
         };
         let news = removed.map(Reading::Removed).or(begun);
-        let opening = [Reading::Waiting(reader.reported)].into_iter().chain(news);
+        let opening = [Reading::Waiting(reader.reported_backlog)].into_iter().chain(news);
         Ok(iter(opening.map(Ok)).chain(try_unfold(reader, Self::unfold)).boxed())
     }
 
@@ -135,9 +137,9 @@ impl PartitionReader {
             }
             Fetched::Record { offset, message, proof } => {
                 self.next = Bookmark { offset: offset.saturating_add(1), proof };
-                self.reported = self.behind();
-                self.told = self.next.offset;
-                let entry = Entry { offset, behind: self.reported, message: *message };
+                self.reported_backlog = self.behind();
+                self.reported_offset = self.next.offset;
+                let entry = Entry { offset, behind: self.reported_backlog, message: *message };
                 return Ok(Some(Reading::entry(entry, proof)));
             }
             Fetched::End(offset) => (self.passed, self.is_at_end) = (offset, true),
@@ -177,20 +179,20 @@ impl PartitionReader {
             // If a transaction is open, the consumer finds the same end again.
             self.rewind();
         }
-        // Otherwise the removal of markers and aborted records would count as a loss.
-        if !self.is_at_end || self.passed <= self.told {
+        // Move the inbox past markers and aborted records, so that their removal by the broker does not count as a loss.
+        if !self.is_at_end || self.passed <= self.reported_offset {
             return Ok(None);
         }
         if self.passed > self.next.offset {
             self.next = proof::moved(self.next, self.passed);
         }
-        self.told = self.next.offset;
+        self.reported_offset = self.next.offset;
         Ok(Some(Reading::Passed(self.next)))
     }
 
     fn changed_backlog(&mut self) -> Option<Reading> {
         let behind = self.behind();
-        (std::mem::replace(&mut self.reported, behind) != behind)
+        (std::mem::replace(&mut self.reported_backlog, behind) != behind)
             .then_some(Reading::Waiting(behind))
     }
 

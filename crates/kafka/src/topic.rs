@@ -58,8 +58,9 @@ impl KafkaTopic {
         self
     }
 
-    /// Names the consumer group to which an inbox copies its offsets, so that Kafka's tools show its lag. The inbox
-    /// replaces the offsets of another consumer once it has reached them. Those that count are in the journal.
+    /// Names the consumer group to which an inbox copies its offsets, so that Kafka's tools show its lag. If the group
+    /// has offsets of another consumer, the inbox overwrites each once it has read that far. The inbox itself resumes
+    /// from its offsets in the journal.
     ///
     /// By default the group has the name of the inbox, and the offsets of other consumers are left alone.
     ///
@@ -74,20 +75,20 @@ impl KafkaTopic {
     /// Lets a new inbox begin at the offsets of its [group](Self::group), in place of a consumer that you have stopped.
     ///
     /// It reads a partition without an offset from the oldest record. While the group has no offset at all, it takes
-    /// nothing, and the health says so. An inbox that has offsets in the journal goes on at those.
+    /// nothing, and the health says so. An inbox that has offsets in the journal resumes there.
     #[must_use]
     pub fn from_group(self) -> Self {
         Self { start: Some(Start::Group), ..self }
     }
 
     /// Lets a new inbox skip the records that the topic has when the inbox first reaches it. An inbox that has offsets
-    /// in the journal goes on at those.
+    /// in the journal resumes there.
     #[must_use]
     pub fn from_now(self) -> Self {
         Self { start: Some(Start::Now), ..self }
     }
 
-    /// Topic names cannot contain a colon.
+    /// `TOPIC:NUMBER`, which is unambiguous since topic names cannot contain a colon.
     pub(crate) fn partition_name(&self, number: usize) -> String {
         format!("{}:{number}", self.name)
     }

@@ -129,9 +129,9 @@ fn there_is_room_for_a_key_below_the_limit_or_if_one_has_expired() {
     let have_room = |bench: &Bench, most, ahead_ms| bench.engine.keys(ahead_ms).have_room(most);
     assert!(have_room(&bench, 3, 0) && !have_room(&bench, 2, 39));
     let keys = bench.engine.keys(10);
-    assert_eq!((keys.current(), keys.next_over_ms), (2, 30), "the oldest was used 70 ms before");
+    assert_eq!((keys.current(), keys.next_expiry_ms), (2, 30), "the oldest was used 70 ms before");
     let keys = bench.engine.keys(40);
-    assert_eq!((keys.count, keys.current(), keys.next_over_ms), (2, 1, 0));
+    assert_eq!((keys.count, keys.current(), keys.next_expiry_ms), (2, 1, 0));
     // The engine has no limit of its own.
     assert!(have_room(&bench, 1, 40));
     bench.pass(40);

@@ -1,4 +1,4 @@
-//! The options that a server also takes from variables, if its node has no configuration.
+//! Reads a server's settings from the node's configuration, or from environment variables if the node has none.
 
 #[cfg(test)]
 mod fuzz;

@@ -1,3 +1,5 @@
+//! Passes the committed entries of the log to the engine.
+
 use std::fmt;
 use std::future::ready;
 use std::panic::{AssertUnwindSafe, catch_unwind};

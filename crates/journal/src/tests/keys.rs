@@ -109,7 +109,7 @@ fn a_replica_in_memory_removes_expired_keys_and_ships_the_others() {
         model.journal = other;
         let keys = model.journal.keys();
         assert!(
-            keys.count == 2 && (DAY_MS - 1000..=DAY_MS).contains(&keys.next_over_ms),
+            keys.count == 2 && (DAY_MS - 1000..=DAY_MS).contains(&keys.next_expiry_ms),
             "{keys:?}"
         );
         model.pass(DAY_MS);

@@ -135,7 +135,7 @@ pub(crate) struct CallHeaders {
     pub(crate) incarnation: Option<u64>,
     pub(crate) cause: Option<RemoteCause>,
     pub(crate) saga_key: Option<Arc<str>>,
-    /// True if the message may have a `Personal`. The export decides that, and no header.
+    /// True if the message may have a `Personal`. The export sets this field; it is not read from a header.
     pub(crate) accepts_personal: bool,
 }
 

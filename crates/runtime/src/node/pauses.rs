@@ -4,7 +4,7 @@
 //! All pauses are in one record of the journal, of which each node keeps a copy in its `PauseGate`. A pause takes three
 //! steps:
 //!
-//! 1. Ask all members the [`QUESTION`], to check that the work exists and that no member is too old to obey a pause.
+//! 1. Ask all members the [`QUESTION`], to check that the work exists.
 //! 2. Write the record.
 //! 3. Ask all members again. Each updates its copy before it answers, so the pause is in force when the call returns.
 

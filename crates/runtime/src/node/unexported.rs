@@ -208,7 +208,7 @@ async fn count_keys(journal: &dyn Journal, tally: &mut Tally) -> Result<(), Faul
 
     // The history of a journal without a disk has no keys. That journal can count its keys, but not name them.
     let in_memory = journal.keys();
-    let unnamed = in_memory.count.saturating_sub(in_memory.over + found_keys);
+    let unnamed = in_memory.count.saturating_sub(in_memory.expired + found_keys);
     tally.add(&Kind::IDEMPOTENCY_KEYS, unnamed as u64, "");
     Ok(())
 }

@@ -19,7 +19,7 @@ use super::turnstile::Turn;
 use super::waiting_room::Wait;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
-/// While this guard lives, a work counts against its concurrency limit. Nothing is ever sent on the channel. The worker
+/// While this guard lives, a work item counts against its concurrency limit. Nothing is sent on the channel. The worker
 /// drops the guard when it has handled the pointer, which wakes the receiver in the [limiter](super::limiter).
 pub(crate) type LimitGuard = oneshot::Sender<()>;
 

@@ -25,7 +25,7 @@ pub struct Staged {
     pub sends: Vec<StagedSend>,
     /// The streams that it ends or begins again.
     pub boundaries: Vec<StagedBoundary>,
-    /// The streams that it has not read, and whose first events in it cannot begin them.
+    /// The unread streams that must exist already, since an appended event cannot begin a stream.
     pub(super) continued: Vec<StreamName>,
     /// The streams with events whose aggregates have indexes.
     pub(super) indexed: Vec<(StreamName, IndexCheck)>,
@@ -54,14 +54,14 @@ pub(super) struct StagedStream {
     pub(super) is_indexed: bool,
     /// The newest state that was folded, if the stream is opened or has indexes.
     pub(super) state: Option<StagedState>,
-    /// An earlier state, which stands in for repeated loads while they fold.
+    /// An earlier state. A loaded aggregate holds it as a placeholder while its own state is moved out to be folded.
     stand_in: Option<Arc<dyn Any + Send + Sync>>,
     /// True if the next transaction may start from `state`: the stream is opened, and the state does not depend on
     /// positions, which the staged events lack.
     pub(super) is_state_final: bool,
 }
 
-/// An [`AggregateState`] without its large attempt, so that a transaction stays a small allocation.
+/// An [`AggregateState`] without its large field `attempt`, so that a transaction stays a small allocation.
 #[derive(Clone, Debug)]
 pub(super) struct StagedState {
     pub(super) state: Arc<dyn Any + Send + Sync>,
@@ -76,7 +76,7 @@ pub(super) enum ExpectedStream {
 }
 
 impl StagedStream {
-    /// What stands in for `state` while it is folded. Repeated loads share one, so that they need no copy.
+    /// The placeholder for `state` during a fold. Repeated loads share one, so that `state` is folded without a copy.
     pub(super) fn stand_in<A: Any + Send + Sync>(&mut self, state: &Arc<A>) -> Arc<A> {
         if self.count > 0
             && let Ok(shared) =

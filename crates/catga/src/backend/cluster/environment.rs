@@ -83,7 +83,7 @@ impl Cluster {
     /// the node's position in the member list.
     #[cfg(feature = "config")]
     pub(crate) fn configured(
-        former: Option<Self>,
+        of_program: Option<Self>,
         data: Option<DataDir>,
         config: &Config,
         name: &mut Option<NodeName>,
@@ -91,7 +91,7 @@ impl Cluster {
         let settings = config.framework();
         let section = &settings.cluster;
         let new = || Self { data, ..Self::new(section.id.built_in(), [""; 0]) };
-        let mut cluster = former.unwrap_or_else(new);
+        let mut cluster = of_program.unwrap_or_else(new);
         if cluster.name.is_none() {
             let by_position = cluster.name_by_position();
             name.take_if(|name| by_position.as_deref() == Some(name.as_str()));

@@ -36,8 +36,8 @@ impl Servers {
         Ok(catga_tape::DataDir::owner(&Disk, dir)?.map(|(_, node)| node))
     }
 
-    /// Returns the servers and the data directory that the program selected, in either order. `data` is the backend if
-    /// the backend is a data directory.
+    /// Returns the servers and the data directory that the program selected, whichever of the two it named first. `data`
+    /// is set if `backend` is a data directory.
     pub(crate) fn of_backend(
         backend: &AnyBackend,
         data: Option<DataDir>,
@@ -51,17 +51,17 @@ impl Servers {
     /// Applies `config` to the program's servers, or to the servers selected by `journal.in`. Updates `name` if it is
     /// the default name.
     pub(crate) fn configured(
-        former: Option<Self>,
+        of_program: Option<Self>,
         data: Option<DataDir>,
         config: &Config,
         name: &mut Option<NodeName>,
     ) -> Result<Self, VariableError> {
-        let default_name = former.as_ref().and_then(|former| former.default_name().ok());
+        let default_name = of_program.as_ref().and_then(|servers| servers.default_name().ok());
         name.take_if(|name| default_name.as_deref() == Some(name.as_str()));
-        let kind = kind(former.as_ref().map(|former| &former.kind), config)?;
+        let kind = kind(of_program.as_ref().map(|servers| &servers.kind), config)?;
         let settings = config.framework().clone();
-        let mut servers = match former {
-            Some(former) => Self { kind, settings, ..former },
+        let mut servers = match of_program {
+            Some(of_program) => Self { kind, settings, ..of_program },
             None => Self::new(kind, settings),
         };
         servers.data = data;
@@ -86,9 +86,9 @@ impl Servers {
     }
 }
 
-fn kind(former: Option<&Kind>, config: &Config) -> Result<Kind, VariableError> {
+fn kind(of_program: Option<&Kind>, config: &Config) -> Result<Kind, VariableError> {
     let settings = config.framework();
-    match (former, settings.journal.r#in.get()?) {
+    match (of_program, settings.journal.r#in.get()?) {
         (Some(connected @ Kind::Connected(..)), _) => Ok(connected.clone()),
         #[cfg(feature = "nats")]
         (Some(Kind::Nats(nats)), _) => Ok(Kind::Nats(Box::new(apply(Nats::clone(nats), config)?))),

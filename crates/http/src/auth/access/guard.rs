@@ -1,3 +1,5 @@
+//! Authenticates the client of a route, checks its grants, and counts it against the rates.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -238,8 +238,9 @@ fn ask<'a, M: Query>(
     headers: &'a mut CallHeaders,
 ) -> Calling<'a> {
     let mut call = node.ask(exchange.draft.take());
-    // The query of a stream names no level, so that `read_locally` applies to it.
-    if exchange.typed.admits_reader.is_none() {
+    // The query of `events_where` names no level, so that `read_locally` applies to it.
+    let is_of_events_where = exchange.typed.admits_reader.is_some();
+    if !is_of_events_where {
         call = call.level(headers.level.unwrap_or(M::LEVEL));
     }
     match headers.take_context() {

@@ -43,11 +43,11 @@ impl KeyExpiry {
     pub(super) fn count(&self, time_ms: u64, others: RememberedKeys) -> RememberedKeys {
         let Some(((next_ms, _), _)) = self.0.first_key_value() else { return others };
         let expired = self.0.keys().take_while(|(expires_ms, _)| *expires_ms <= time_ms);
-        let others_ms = if others.count > 0 { others.next_over_ms } else { u64::MAX };
+        let others_ms = if others.count > 0 { others.next_expiry_ms } else { u64::MAX };
         RememberedKeys {
             count: others.count + self.0.len(),
-            over: others.over + expired.take(REMOVED_PER_ENTRY).count(),
-            next_over_ms: next_ms.saturating_sub(time_ms).min(others_ms),
+            expired: others.expired + expired.take(REMOVED_PER_ENTRY).count(),
+            next_expiry_ms: next_ms.saturating_sub(time_ms).min(others_ms),
         }
     }
 }

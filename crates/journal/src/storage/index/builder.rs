@@ -19,8 +19,7 @@ const HEADER_BYTES: u64 = 64;
 pub(super) const LARGE_TABLE_KEYS: u64 = 4 << 20;
 const LARGE_BLOCK_FACTOR: usize = 4;
 
-/// With these bits for each key, one percent of other keys pass the filter of a store's table, and a tenth that of a
-/// large one.
+/// With these bits for each key, 1 % of other keys pass the filter of an ordinary table, and 10 % that of a large one.
 const KEY_BITS: u64 = 11;
 const LARGE_TABLE_KEY_BITS: u64 = 6;
 

@@ -85,7 +85,7 @@ impl Admission {
         let keys = self.node.journal.keys();
         let limit = self.node.limits.keys;
         if !keys.have_room(limit) {
-            return Err(keys_exhausted(limit, Duration::from_millis(keys.next_over_ms)));
+            return Err(keys_exhausted(limit, Duration::from_millis(keys.next_expiry_ms)));
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! Recognizes the retry of a command to which a release has added a field with a default other than `None`.
 //!
-//! No hash can leave such a field out, since `false` is the default of one field and a choice in another. So the first
-//! command of each shape that the program sends with a key writes the record `catga.agenda/command/NAME/ID`, which has
-//! that shape. A retry is then compared as a release with that shape would have encoded it.
+//! The new field changes the hash of the payload. The hash cannot skip default values, since `false` is the default of
+//! one field and a choice in another. So the first keyed command of each shape stores that shape in the record
+//! `catga.agenda/command/NAME/ID`. A retry is then also compared without the fields that a stored shape lacks.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -62,7 +62,7 @@ pub(super) async fn stored_shapes(
 ) -> Result<Vec<Shape>, Fault> {
     let prefix = prefix_of(command);
     let mut shapes = Vec::new();
-    // A `Journal` without a time cannot read ranges of records either.
+    // A journal that has no `time_ms` does not support `records`.
     let mut next = journal.time_ms().is_some().then(|| prefix.clone());
     while let Some(from) = next {
         let page = journal.records(&prefix, &from, PAGE_LEN).await?;
@@ -73,7 +73,7 @@ pub(super) async fn stored_shapes(
     Ok(shapes)
 }
 
-/// `payload`, which has the shape `own`, without the fields that the `stored` shape lacks. `None` if it lacks none.
+/// `payload`, which has the shape `own`, without the fields that the `stored` shape lacks. `None` if `stored` has all.
 pub(crate) fn in_stored_shape<F: Format>(
     payload: &[u8],
     own: &Shape,

@@ -30,8 +30,9 @@ use crate::jobs::kept_status::{JobEnd, KeptStatus};
 use crate::jobs::runtime::WantedAt;
 use crate::jobs::{JobRecord, follow_up, recurring};
 
-/// A handler with a `Tx` records a rejection in its own effect, so the node must know beforehand whether the event is
-/// wanted. It looks at most this often, and not before each such job.
+/// A handler with a `Tx` records a rejection in its own effect, so the node must know beforehand whether the failure
+/// event has a subscriber. It looks again for a job that was sent after the last look found none, and otherwise at most
+/// this often.
 pub(super) const WANTED_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Follows a rejection of the kind `Forbidden` or `Unauthenticated`.

@@ -108,7 +108,7 @@ fn is_nearly_full(count: usize, most: usize) -> bool {
 fn keys_warning(keys: RememberedKeys, most: usize) -> Option<String> {
     let count = keys.current();
     is_nearly_full(count, most).then(|| {
-        let next = approximately(Duration::from_millis(keys.next_over_ms));
+        let next = approximately(Duration::from_millis(keys.next_expiry_ms));
         format!(
             "{count} of {most} idempotency keys (`limits.keys`) are in use; at the limit, commands \
              with new keys are rejected until the oldest key expires, in {next}. Raise the limit \
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn keys_give_a_warning_at_80_percent_of_their_limit() {
-        let keys = |count, over| RememberedKeys { count, over, next_over_ms: 5 * 3_600_000 };
+        let keys = |count, expired| RememberedKeys { count, expired, next_expiry_ms: 5 * 3_600_000 };
         assert_eq!(keys_warning(keys(799, 0), 1000), None);
         assert_eq!(keys_warning(keys(1000, 201), 1000), None, "expired keys do not count");
         let warning = keys_warning(keys(800, 0), 1000).expect("nearly full");

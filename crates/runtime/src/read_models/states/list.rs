@@ -4,7 +4,6 @@ use std::any::TypeId;
 use std::cmp::Reverse;
 use std::marker::PhantomData;
 use std::ops::Bound;
-use std::sync::Arc;
 
 use catga_host::BoxFuture;
 use catga_vocabulary::page::LIMIT_MAX;
@@ -14,7 +13,7 @@ use catga_vocabulary::{
 };
 
 use super::{StateSource, typed};
-use crate::command::Running;
+use crate::command::Commands;
 use crate::read_models::indexes::AnyState;
 use crate::read_models::indexes::reader::selection::{Filter, FilterKind, Selection, reversed};
 use crate::read_models::indexes::reader::{ReadLimit, Reader, Summand, sum_overflows};
@@ -374,13 +373,14 @@ impl UntypedList {
     }
 
     fn count(&self) -> BoxFuture<'_, Result<u64, Fault>> {
-        Box::pin(async { self.reader(&self.source.node.get()?).await?.count().await })
+        Box::pin(async { self.reader(self.source.node.get()?.commands()).await?.count().await })
     }
 
     fn sum<'a>(&'a self, summand: Summand<'a>) -> BoxFuture<'a, Result<i128, Fault>> {
         Box::pin(async move {
-            let node = self.source.node.get()?;
-            self.reader(&node).await?.sum(&node.commands().node, summand).await
+            let running = self.source.node.get()?;
+            let commands = running.commands();
+            self.reader(commands).await?.sum(&commands.node, summand).await
         })
     }
 
@@ -392,12 +392,13 @@ impl UntypedList {
         // A form sends an empty text for the first page.
         let after = after.filter(|cursor| !cursor.is_empty());
         Box::pin(async move {
-            let node = self.source.node.get()?;
-            self.reader(&node).await?.page(&node.commands().node, after, limit).await
+            let running = self.source.node.get()?;
+            let commands = running.commands();
+            self.reader(commands).await?.page(&commands.node, after, limit).await
         })
     }
 
-    async fn reader(&self, node: &Arc<dyn Running>) -> Result<Reader<'_>, Fault> {
+    async fn reader(&self, commands: &Commands) -> Result<Reader<'_>, Fault> {
         let category = self.category;
         if let Some(exceeded) = self.exceeded {
             return Err(exceeded.fault());
@@ -408,17 +409,17 @@ impl UntypedList {
                  on the builder, or give a service its `states()`"
             )));
         };
-        let caller = self.source.begin_read(&node.commands().node).await?;
+        let caller = self.source.begin_read(&commands.node).await?;
         if let Some(view) = self.source.declared.view
             && caller.needs_guard
         {
             // The reader waits until the indexes have all that the node has applied.
-            let offset = node.commands().node.journal.applied().get();
+            let offset = commands.node.journal.applied().get();
             let equal = self.selection.shared_values();
             let _entered = self.source.link.enter();
             TxRead::List { view, offset, equal }.note();
         }
-        indexer.reader(node.commands(), &self.selection, &caller).await
+        indexer.reader(commands, &self.selection, &caller).await
     }
 }
 

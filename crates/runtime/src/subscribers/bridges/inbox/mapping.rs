@@ -3,6 +3,8 @@
 //! An inbox has one [`CommandMapping`] for each call of [`Inbox::command`] or [`Inbox::map`]. With
 //! `.command::<Place>()`, a message of the type `order.place` has its JSON body decoded as a `Place`.
 //!
+//! A message is not mapped if its version is in doubt, or if it has a field that this release would drop.
+//!
 //! The command acts for the tenant that its row names, or else for the one from [`Inbox::tenant`].
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -264,7 +266,7 @@ impl Inbox {
         Err(self.without_version(&format!("another release has version {other} of `{command}`")))
     }
 
-    /// The error of a message without a version. `doubt` says why it may have another one than this release.
+    /// The error of a message without a version. `doubt` says why the version of this release cannot be assumed.
     fn without_version(&self, doubt: &str) -> String {
         let source = if self.is_own_database {
             "pass `version` to `catga.send`".to_owned()
@@ -407,8 +409,8 @@ fn check_fields<C: Command>(message: &BrokerMessage) -> Result<(), MapError> {
     }
 }
 
-/// True if `message` is a `C` by its type, and the program's function has made no more of it than serde does. Of any
-/// other message, the function may pick what it wants.
+/// True if `message` has the type of `C`, and `command` equals its body as serde decodes it. If not, the function of
+/// `Inbox::map` may have left out fields on purpose.
 fn is_plainly_decoded<C: Command>(message: &BrokerMessage, command: &C) -> bool {
     let digest =
         |command: &C| encoded::<C::Format, _>(command).ok().map(|bytes| C::Format::digest(&bytes));
