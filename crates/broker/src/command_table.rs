@@ -161,7 +161,7 @@ impl CommandRow {
     /// Begins a body that an inbox has encrypted. No JSON begins like this.
     pub const ENCRYPTED: &str = "encrypted ";
 
-    /// The texts that set the order of the row `message`: its key, and the name of its send. Rows that share one are
+    /// The texts that set the order of the row `message`: its key, and the name of its job. Rows that share one are
     /// taken in order. For the name, that ensures that the later row replaces the earlier one.
     pub fn order_keys(message: &BrokerMessage) -> Vec<String> {
         let options =

@@ -31,7 +31,7 @@ pub const TENANT: &str = "Catga-Tenant";
 /// Marks a job, and has the wall time before its first attempt, in milliseconds since 1970. The key of a job must have
 /// 64 hexadecimal digits that no other application can guess.
 pub const JOB_SINCE: &str = "Catga-Job-Since";
-/// Names the send or the step that a job is, and the position of the caller's journal. The callee records it.
+/// Names the job or the step, and the position of the caller's journal. The callee records it.
 pub const SENDER: &str = "Catga-Sender";
 /// How many attempts at a job have failed, if any have.
 pub const FAILED_ATTEMPTS: &str = "Catga-Failed-Attempts";
@@ -40,7 +40,7 @@ pub const OCCURRENCE: &str = "Catga-Occurrence";
 /// Makes the request of a job a withdrawal, with the value `true`. It needs no body. The answer is that of the job, or
 /// the problem `withdrawn`.
 pub const WITHDRAW: &str = "Catga-Withdraw";
-/// Marks a send that has expired, with the value `true`. The callee withdraws it, unless it has run or has begun a
+/// Marks a job that has expired, with the value `true`. The callee withdraws it, unless it has run or has begun a
 /// saga.
 pub const EXPIRED: &str = "Catga-Expired";
 /// How long the handler of a job may take in this attempt, in milliseconds. It replaces the callee's
@@ -60,7 +60,7 @@ pub const SHARD: &str = "Catga-Shard";
 pub const SHARDS: &str = "Catga-Shards";
 /// The key and the grants of a direct call that one shard passes to another.
 pub const PASSED: &str = "Catga-Passed";
-/// The key of the saga that the send of another shard begins, percent-encoded.
+/// The key of the saga that the job of another shard begins, percent-encoded.
 pub const SAGA_KEY: &str = "Catga-Saga-Key";
 /// The status of a response, on a transport that has none.
 pub const STATUS: &str = "Catga-Status";

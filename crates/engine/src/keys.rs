@@ -61,7 +61,11 @@ impl Keys {
         let next_expiry_ms = self.queue.front().map_or(0, |(since_ms, _)| {
             since_ms.saturating_add(limits.key_retention_ms).saturating_sub(time_ms)
         });
-        RememberedKeys { count: self.len(), expired: self.queue.count_while(has_expired), next_expiry_ms }
+        RememberedKeys {
+            count: self.len(),
+            expired: self.queue.count_while(has_expired),
+            next_expiry_ms,
+        }
     }
 
     /// Records an alias. Returns false if it replaces an expired one.

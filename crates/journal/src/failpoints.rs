@@ -103,7 +103,7 @@ failpoints! {
     WakeUpsMerged = "wake-ups-merged",
     /// A pointer that is written below the cursor of its scanner is missed.
     PointerBelowCursor = "pointer-below-cursor",
-    /// A send takes effect although a newer send with the same name has replaced it.
+    /// A job takes effect although a newer job with the same name has replaced it.
     ReplacedSendRuns = "replaced-send-runs",
     /// A command of a peer is decoded as the current version, whichever it has.
     PastVersionAsCurrent = "past-version-as-current",
@@ -111,7 +111,7 @@ failpoints! {
     GuardIgnoresViews = "guard-ignores-views",
     /// The states, lists and read models that a handler has read add no condition to its effect.
     ReadsUnguarded = "reads-unguarded",
-    /// A saga that a send begins counts events from its own start, not from its cause.
+    /// A saga that a job begins counts events from its own start, not from its cause.
     EventsSinceSend = "events-since-send",
     /// Events are forgotten although a subscriber has not read them.
     ForgetsBeforeSubscribers = "forgets-before-subscribers",
@@ -127,7 +127,7 @@ failpoints! {
     ErrorTextInClear = "error-text-in-clear",
     /// Timers do not count the time in which no node runs.
     DowntimeNotCounted = "downtime-not-counted",
-    /// Each failed attempt of a send records its payload again.
+    /// Each failed attempt of a job records its payload again.
     PayloadWithEachFailure = "payload-with-each-failure",
     /// A tape record is chained to the preceding record, even if that record is void.
     ChainOverVoidRecords = "chain-over-void-records",
@@ -195,11 +195,11 @@ failpoints! {
     OutdatedViewCopy = "outdated-view-copy",
     /// A backup in a bucket lists no erased people.
     BucketWithoutErasures = "bucket-without-erasures",
-    /// The failure event of a send is recorded in a second effect, after its dead letter.
+    /// The failure event of a job is recorded in a second effect, after its dead letter.
     FailureEventApart = "failure-event-apart",
     /// A rejected send is removed although the program has not taken the rejection.
     RejectedSendVanishes = "rejected-send-vanishes",
-    /// The follow-up of a send is recorded in a second effect, after the send is removed.
+    /// The follow-up of a job is recorded in a second effect, after the job is removed.
     FollowUpApart = "follow-up-apart",
     /// A schedule goes on after the present time, not after the occurrence that has ended.
     NextOccurrenceFromNow = "next-occurrence-from-now",

@@ -354,7 +354,7 @@ fn count(events: usize) -> String {
 /// Checks of the sends.
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
     /// Checks that the handler made the same sends and unsends as `expected`: the same commands, options and
-    /// tenants, in the same order. A send without `.tenant(…)` has the tenant for which the handler has acted.
+    /// tenants, in the same order. A job without `.tenant(…)` has the tenant for which the handler has acted.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -408,7 +408,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         );
     }
 
-    /// Gives the handler's tenant to each send that names none.
+    /// Gives the handler's tenant to each job that names none.
     fn with_tenants(&self, sends: &[StagedSend]) -> Vec<StagedSend> {
         let mut sends = sends.to_vec();
         for send in &mut sends {

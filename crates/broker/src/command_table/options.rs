@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use serde::Deserialize;
 
 /// The options of a row, from its attribute [`CommandRow::OPTIONS`](crate::CommandRow::OPTIONS). An inbox records such
-/// a row as a send with these options, unless it has only a tenant.
+/// a row as a job with these options, unless it has only a tenant.
 ///
 /// In a name or a key, `/` separates the parts: `remind/7` is the tuple `("remind", 7)`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -17,7 +17,7 @@ pub struct RowOptions {
     pub sent_ms: u64,
     /// The delay from that time.
     pub after_ms: Option<u64>,
-    /// The name of the send.
+    /// The name of the job.
     pub named: Option<String>,
     /// The key and the limit of its concurrency.
     pub concurrency: Option<(String, NonZeroU32)>,
@@ -34,7 +34,7 @@ impl RowOptions {
         serde_json::from_str(json)
     }
 
-    /// True if the row has a delay, a name or a limit, which only a send can follow.
+    /// True if the row has a delay, a name or a limit, which only a job can follow.
     pub fn needs_send(&self) -> bool {
         self.after_ms.is_some() || self.named.is_some() || self.concurrency.is_some()
     }

@@ -160,7 +160,7 @@ impl Selection {
                     if Incident::includes(&event) || streams.contains(&event.meta.stream) {
                         bytes += event.payload.len() + EVENT_BYTES_MIN;
                         let is_first = begun.insert(event.meta.stream.clone());
-found.push(Incidents(node).with_owner(event, is_first).await?);
+                        found.push(Incidents(node).with_owner(event, is_first).await?);
                     }
                 }
                 if bytes > Incident::BYTES_MAX {

@@ -43,9 +43,15 @@ impl Incidents<'_> {
     ///
     /// # Errors
     /// When the journal cannot be read.
-    pub async fn with_owner(self, mut event: RecordedEvent, is_first: bool) -> Result<RecordedEvent, Fault> {
+    pub async fn with_owner(
+        self,
+        mut event: RecordedEvent,
+        is_first: bool,
+    ) -> Result<RecordedEvent, Fault> {
         let tenants = &self.0.0.commands.streams.tenants;
-        if (is_first || event.meta.tenant.is_none()) && tenants.separates(event.meta.stream.category()) {
+        if (is_first || event.meta.tenant.is_none())
+            && tenants.separates(event.meta.stream.category())
+        {
             let owner = Box::pin(tenants.owner(&event.meta.stream)).await?;
             event.meta.tenant = owner.flatten();
         }

@@ -61,7 +61,7 @@ pub(super) struct StagedStream {
     pub(super) is_state_final: bool,
 }
 
-/// An [`AggregateState`] without its large field `attempt`, so that a transaction stays a small allocation.
+/// An [`AggregateState`] without its large field `undecided`, so that a transaction stays a small allocation.
 #[derive(Clone, Debug)]
 pub(super) struct StagedState {
     pub(super) state: Arc<dyn Any + Send + Sync>,

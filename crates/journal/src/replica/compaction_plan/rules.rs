@@ -3,7 +3,7 @@
 //! A node may start from any earlier generation. So a [`Removal`] also names all that the record has lost already.
 //!
 //! These parts stay for the readers of old writes and answers:
-//! - Trees of causes need the keys of overwritten cursors, sagas and sends, and the first record of each send. They
+//! - Trees of causes need the keys of overwritten cursors, sagas and jobs, and the first record of each job. They
 //!   also need the scope of an expired idempotency key, which names the command, and whether the answer was a
 //!   rejection.
 //! - Subscribers and importers, however late, need an answer or an annotation that passes a cause on.

@@ -138,7 +138,7 @@ impl RunningHandler<'_> {
         let count = state.sends.entry(command).or_default();
         if *count >= most {
             return overloaded(format!(
-                "the callee runs {most} sends of `{command}` (`limits.sends_running`)"
+                "the callee runs {most} jobs of `{command}` (`limits.sends_running`)"
             ));
         }
         *count += 1;

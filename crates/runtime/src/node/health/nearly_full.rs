@@ -163,7 +163,8 @@ mod tests {
 
     #[test]
     fn keys_give_a_warning_at_80_percent_of_their_limit() {
-        let keys = |count, expired| RememberedKeys { count, expired, next_expiry_ms: 5 * 3_600_000 };
+        let keys =
+            |count, expired| RememberedKeys { count, expired, next_expiry_ms: 5 * 3_600_000 };
         assert_eq!(keys_warning(keys(799, 0), 1000), None);
         assert_eq!(keys_warning(keys(1000, 201), 1000), None, "expired keys do not count");
         let warning = keys_warning(keys(800, 0), 1000).expect("nearly full");
