@@ -179,7 +179,7 @@ impl PartitionReader {
             // If a transaction is open, the consumer finds the same end again.
             self.rewind();
         }
-        // Move the inbox past markers and aborted records, so that their removal by the broker does not count as a loss.
+        // Move the inbox past markers and aborted records, so that their removal does not count as a loss.
         if !self.is_at_end || self.passed <= self.reported_offset {
             return Ok(None);
         }

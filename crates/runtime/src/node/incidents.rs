@@ -38,7 +38,7 @@ impl Incidents<'_> {
         }))
     }
 
-    /// Gives `event` the owner of its stream as its tenant, if it has no tenant or is the stream's first exported event.
+    /// Gives `event` the owner of its stream as its tenant, if it has none or is the stream's first exported event.
     /// A replay takes the owner from the first event.
     ///
     /// # Errors

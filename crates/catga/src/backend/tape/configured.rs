@@ -36,7 +36,7 @@ impl Servers {
         Ok(catga_tape::DataDir::owner(&Disk, dir)?.map(|(_, node)| node))
     }
 
-    /// Returns the servers and the data directory that the program selected, whichever of the two it named first. `data`
+    /// Returns the servers and the data directory that the program selected, whichever it named first. `data`
     /// is set if `backend` is a data directory.
     pub(crate) fn of_backend(
         backend: &AnyBackend,

@@ -119,8 +119,8 @@ impl RunningHandlers {
 }
 
 impl RunningHandler<'_> {
-    /// Fails with `overloaded` unless one more handler may begin. If the work item is a job, `job_command` is its command, and
-    /// the item then counts towards `limits.sends_running`.
+    /// Fails with `overloaded` unless one more handler may begin. A job has a `job_command`, and
+    /// counts towards `limits.sends_running`.
     pub(super) fn admit(
         &mut self,
         node: &NodeContext,
