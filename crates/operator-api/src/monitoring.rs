@@ -408,16 +408,6 @@ impl Metric {
         use Metric::{DependencyWaiting, ExportLag, ImportLag, Lag, Memory, Sagas, Sends};
         matches!(self, Lag | Sagas | Sends | DependencyWaiting | ImportLag | ExportLag | Memory)
     }
-
-    /// True if its subjects are messages.
-    pub fn is_of_messages(self) -> bool {
-        use Metric::{Commands, Faults, Latency, Rejections, Reruns, Stage, Time};
-        matches!(self, Commands | Rejections | Faults | Reruns | Time | Latency | Stage)
-            || matches!(
-                self,
-                Self::PlainCalls | Self::PlainFaults | Self::PlainTime | Self::PlainLatency
-            )
-    }
 }
 
 /// One change.

@@ -13,7 +13,7 @@ use super::query::Layout;
 /// The most series of a node. With [`SLOTS`] values each, they take 5.2 MB.
 pub(crate) const SERIES_MAX: usize = 2000;
 
-/// The most messages with series of their own.
+/// The most messages of each [`family`] with series of their own.
 const MESSAGES_MAX: usize = 50;
 
 /// The subject of all further messages.
@@ -65,6 +65,16 @@ fn empty() -> Slots {
     Box::new([f32::NAN; SLOTS])
 }
 
+/// For a metric of messages, the one that counts their calls.
+fn family(metric: Metric) -> Option<Metric> {
+    use Metric::{Commands, Faults, Latency, Rejections, Reruns, Stage, Time};
+    match metric {
+        Commands | Rejections | Faults | Reruns | Time | Latency | Stage => Some(Commands),
+        Metric::PlainCalls | Metric::PlainFaults | Metric::PlainTime | Metric::PlainLatency => Some(Metric::PlainCalls),
+        _ => None,
+    }
+}
+
 impl Default for Store {
     fn default() -> Self {
         let (heads, series, dropped_ms) = Default::default();
@@ -101,10 +111,11 @@ impl Store {
         for slot in newest {
             self.seconds[slot] = sum(self.seconds[slot], seconds);
         }
-        let mut messages = self.messages();
+        let mut families = BTreeMap::new();
         for (mut key, value) in values {
-            if key.metric.is_of_messages()
+            if let Some(family) = family(key.metric)
                 && let Some(message) = &mut key.subject
+                && let messages = families.entry(family).or_insert_with(|| self.messages(family))
                 && !messages.contains(message)
             {
                 if messages.len() < MESSAGES_MAX {
@@ -150,9 +161,9 @@ impl Store {
         self.dropped_ms.iter().any(|(&metric, &at_ms)| at_ms >= start_ms && query.selects(metric))
     }
 
-    /// The messages that have series of their own.
-    fn messages(&self) -> BTreeSet<String> {
-        let keys = self.series.keys().filter(|key| key.metric.is_of_messages());
+    /// The messages of a family that have series of their own.
+    fn messages(&self, wanted: Metric) -> BTreeSet<String> {
+        let keys = self.series.keys().filter(|key| family(key.metric) == Some(wanted));
         let names: BTreeSet<_> = keys.filter_map(|key| key.subject.as_deref()).collect();
         names.into_iter().filter(|name| *name != OTHER).map(str::to_owned).collect()
     }
@@ -210,5 +221,21 @@ impl Store {
             values.iter().any(|value| !value.is_nan()).then_some((key, values))
         });
         (condense(&self.seconds, &sum), series.collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queries_do_not_take_the_series_of_commands() {
+        let key = |metric, name: &str| Key { metric, subject: Some(name.to_owned()), part: None };
+        let mut store = Store::default();
+        let query = |number: usize| (key(Metric::PlainCalls, &number.to_string()), 1.0);
+        store.record(10_000, 10.0, (0..=MESSAGES_MAX).map(query).collect());
+        store.record(20_000, 10.0, vec![(key(Metric::Commands, "order"), 1.0)]);
+        assert!(store.series.contains_key(&key(Metric::PlainCalls, OTHER)));
+        assert!(store.series.contains_key(&key(Metric::Commands, "order")));
     }
 }
