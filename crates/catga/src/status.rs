@@ -1,4 +1,6 @@
 //! What a [`Node`](crate::Node) reports about itself, its cluster and its work.
+//!
+//! Later releases add fields to these structs, so a pattern needs `..`.
 
 pub use catga_journal::{EngineVersions, FillLevel, Guarantees, Survives};
 pub use catga_runtime::{

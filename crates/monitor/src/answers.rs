@@ -54,7 +54,7 @@ pub(crate) fn clip(text: &str, bytes_max: usize) -> String {
     format!("{}…", &text[..text.floor_char_boundary(bytes_max)])
 }
 
-/// Reads a stored list, without the items of an unknown kind.
+/// Reads a list that another release may have written, without the items of an unknown kind.
 pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     list: D,
 ) -> Result<Vec<T>, D::Error> {

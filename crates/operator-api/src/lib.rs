@@ -1,8 +1,9 @@
 //! The requests and replies of the operators' routes, `/cluster/…`, with one module for each family of routes.
 //!
 //! The server serializes these types, and the command line reads them. The OpenAPI document and the types of the
-//! dashboard are derived from them. During a rollout the reader may be another release than the server, so no type
-//! rejects a field or a state that it does not know, and a new field is an `Option` or has `#[serde(default)]`.
+//! dashboard are derived from them. During a rollout the reader may be another release than the server, so later
+//! releases add fields, which are an `Option` or have `#[serde(default)]`, and a pattern of a struct needs `..`. No type
+//! rejects a field that it does not know. Only an enum with the variant `Unknown` accepts a value that it does not know.
 
 pub mod applications;
 pub mod backups;

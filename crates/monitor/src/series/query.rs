@@ -17,6 +17,7 @@ const SAMPLING_MS: u64 = 500;
 pub struct SeriesQuery {
     seconds: u32,
     points: u32,
+    #[serde(deserialize_with = "crate::answers::known_items")]
     selected: Vec<(Metric, Split)>,
     subject: Option<String>,
     pub(crate) has_changes: bool,
@@ -134,5 +135,20 @@ impl SeriesQuery {
     pub(crate) fn start_ms(&self, now_ms: u64) -> u64 {
         let Layout { resolution, points, steps_per_point, last_step } = self.layout(now_ms);
         (last_step + 1).saturating_sub((points * steps_per_point) as u64) * resolution.step_ms
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_metric_of_a_later_release_is_left_out() {
+        let asked = serde_json::json!({
+            "seconds": 60, "points": 6, "has_changes": false,
+            "selected": [["novel", "none"], ["commands", "subject"]],
+        });
+        let query = SeriesQuery::deserialize(asked).expect("it decodes");
+        assert_eq!(query.selected, [(Metric::Commands, Split::Subject)]);
     }
 }
