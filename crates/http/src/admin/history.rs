@@ -89,7 +89,7 @@ const EVENTS: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     query: &[
         QueryParam::text("stream", "Events of this stream, such as `order/17`"),
-        QueryParam::text("version", "Events of that stream from this version on"),
+        QueryParam::text("version", "Events of that stream from this version on; not with `after`"),
         NAME,
         TAG,
         CORRELATION,
@@ -141,13 +141,12 @@ async fn events(request: &mut AdminRequest) -> Answer {
     try_catch_up(&request.node).await;
     let mut parameters = Parameters::of(&request.head);
     let mut events = request.node.events().all_tenants();
+    let mut version = None;
     if let Some(stream) = stream_in(&request.node, &mut parameters, &request.head).await? {
         events = events.stream_named(stream);
-        if let Some(version) = parameters.one("version", parameters::version) {
-            events = from_version(events, version).await?;
-        }
+        version = parameters.one("version", parameters::version);
     }
-    read(events, parameters, request).await
+    read(events, version, parameters, request).await
 }
 
 /// Skips the `events` of a stream that are before `version`.
@@ -188,7 +187,7 @@ async fn stream(request: &mut AdminRequest) -> Answer {
     let stream =
         existing_stream(&request.node, &request.param("category"), &request.param("key")).await?;
     let events = request.node.events().all_tenants().stream_named(stream);
-    read(events, Parameters::of(&request.head), request).await
+    read(events, None, Parameters::of(&request.head), request).await
 }
 
 async fn effect(request: &mut AdminRequest) -> Answer {
@@ -230,7 +229,7 @@ async fn effect(request: &mut AdminRequest) -> Answer {
 }
 
 /// Answers with a page of `events`, or with a live stream if the client asks for it.
-async fn read(mut events: Events, mut parameters: Parameters, request: &AdminRequest) -> Answer {
+async fn read(mut events: Events, version: Option<u64>, mut parameters: Parameters, request: &AdminRequest) -> Answer {
     for name in parameters.texts("name") {
         events = events.named(name);
     }
@@ -244,7 +243,12 @@ async fn read(mut events: Events, mut parameters: Parameters, request: &AdminReq
         events = events.since(since);
     }
     if let Some(after) = parameters.one("after", parameters::cursor) {
+        if version.is_some() {
+            return Err(Rejection::invalid("version", "excludes `after`"));
+        }
         events = events.after(after);
+    } else if let Some(version) = version {
+        events = request.state.scans.run(move |_| from_version(events, version)).await??;
     }
     if let Some(before) = parameters.one("before", parameters::cursor) {
         events = events.before(before);
@@ -278,10 +282,11 @@ async fn read(mut events: Events, mut parameters: Parameters, request: &AdminReq
 pub(super) struct NextPage(Vec<(String, String)>);
 
 impl NextPage {
-    /// Returns the relative URL of the next page, with `bound` set to `next`.
+    /// Returns the relative URL of the next page, with `bound` set to `next`. `after` also replaces `version`.
     fn with(self, bound: &str, next: HistoryCursor) -> String {
         let mut query = form_urlencoded::Serializer::new("?".to_owned());
-        query.extend_pairs(self.0.iter().filter(|(name, _)| name != bound));
+        let is_replaced = |name: &str| name == bound || (name == "version" && bound == "after");
+        query.extend_pairs(self.0.iter().filter(|(name, _)| !is_replaced(name)));
         query.append_pair(bound, &next.to_string());
         query.finish()
     }

@@ -539,6 +539,14 @@ fn late_event_of_a_large_transaction_is_found_by_its_version_and_is_in_its_tree(
             assert_eq!(from(version).await["version"], version);
         }
         assert_eq!(from(2001).await, Value::Null);
+        let page = async |query: &str| site[0].json(&format!("/cluster/history/events{query}")).await;
+        let first = page("?stream=parcel/p-1&limit=1&version=17").await;
+        let next = first["next"].as_str().expect("a link");
+        assert_eq!(page(next).await["events"][0]["version"], 18);
+        let both = site[0].get(&format!("/cluster/history/events{next}&version=17")).await;
+        assert!(both.text.contains("version: excludes `after`"), "{}", both.text);
+        let newest = page("?stream=parcel/p-1&limit=1&version=1999&backwards").await;
+        assert!(newest["next"].as_str().expect("a link").contains("version=1999"));
 
         let event = from(970).await;
         let place = format!("{}.{}", event["position"].as_str().expect("set"), event["index"]);
