@@ -223,18 +223,25 @@ impl<'n> Placement<'n> {
     }
 
     /// Places the first events of an effect, and returns them. The event that was asked for is placed even if it is a
-    /// later one. It is not returned then, since deliveries are matched with these events by their order.
+    /// later one. Deliveries are matched with the returned events by their order, so it is returned only if none of its
+    /// readers reads an event that is left out before it.
     fn add_events(&mut self, owner: Index, events: &[&RecordedEvent]) -> Vec<Index> {
         let (first, later) = events.split_at(events.len().min(EVENTS_MAX));
-        let placed = first.iter().map(|event| self.event(owner, event)).collect();
+        let mut placed: Vec<_> = first.iter().map(|event| self.event(owner, event)).collect();
         if !later.is_empty() {
             self.gap(Gap::MoreEvents);
         }
         if self.offset == self.asked.position().offset
-            && let Some(asked) =
-                later.iter().find(|event| Some(event.meta.index) == self.asked.index())
+            && let Some(at) = later.iter().position(|event| Some(event.meta.index) == self.asked.index())
         {
-            self.event(owner, asked);
+            let asked = self.event(owner, later[at]);
+            let is_ambiguous = self.readers.iter().any(|reader| {
+                let reads = |event: &&RecordedEvent| reader.events.contains(&&*event.name);
+                reads(&later[at]) && later[..at].iter().any(reads)
+            });
+            if !is_ambiguous {
+                placed.push(asked);
+            }
         }
         placed
     }

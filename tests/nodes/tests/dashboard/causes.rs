@@ -557,3 +557,22 @@ fn late_event_of_a_large_transaction_is_found_by_its_version_and_is_in_its_tree(
         assert_eq!(tree["gaps"], json!(["more-events"]));
     });
 }
+
+#[test]
+fn late_event_of_a_large_transaction_has_its_own_consequences_and_no_others() {
+    run(1, async |host| {
+        let site = site(&host, post().service(|_| Desk)).await;
+        let places = vec!["released".to_owned(); 102];
+        site.nodes[0].send(Move("p-1".into(), places)).await.expect("it moves");
+        host.sleep(3 * SECOND).await;
+        let moves = events(&site[0], "parcel/p-1").await;
+        let position = moves[0]["position"].as_str().expect("a position");
+        for (index, has_consequence) in [(100, true), (101, false)] {
+            let tree = site[0].json(&format!("/cluster/history/causes/{position}.{index}")).await;
+            let causes = tree["causes"].as_array().expect("causes");
+            let asked = causes.iter().find(|cause| cause["event"]["index"] == index);
+            let delivery = format!("{}/refunds", asked.expect("it is placed")["id"].as_str().expect("an id"));
+            assert_eq!(causes.iter().any(|cause| cause["parent"] == delivery), has_consequence);
+        }
+    });
+}
