@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use catga_operator_api::health::{HEALTHY, Health, UNHEALTHY};
 use hyper::StatusCode;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::cluster::Cluster;
 use crate::client::{Call, Client};
 use crate::failure::CommandError;
-use crate::node::{NodeApi, Reply, Response};
+use crate::node::{NodeApi, Response};
 use crate::output::table;
 use crate::{Done, Output, Status, operator_token};
 
@@ -64,8 +63,7 @@ pub(crate) async fn show(at: &str, output: Output) -> Done {
     let health = health?;
     // A node that is still starting returns an error instead.
     let status = status.reply::<Status>()?;
-    let health = health.reply::<Value>()?.json;
-    let health = Reply { body: Health::deserialize(&health).unwrap_or_default(), json: health };
+    let health = health.reply::<Health>()?;
     let is_healthy = health.status != UNHEALTHY;
     let cluster = Cluster::read(&mut api).await;
     let json = json!({ "status": status.json, "health": health.json, "cluster": cluster });

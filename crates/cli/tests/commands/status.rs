@@ -78,3 +78,18 @@ async fn status_names_each_problem_once_and_claims_no_more_than_it_knows() {
     let text = said(of("serving", None, &[]), None).await;
     assert!(text.starts_with("Only this node") && text.contains("ADMIN_TOKEN"), "{text}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_fails_if_the_health_is_not_that_of_a_node() {
+    let node = Catga::builder().start().await.expect("it starts");
+    let own = Routes::new("Shop").merge_into(Router::new(), node.clone()).expect("valid routes");
+    let router = Router::new().route("/health", get("{}")).route("/catga/health", get("{}"));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let at = listener.local_addr().expect("an address").to_string();
+    tokio::spawn(axum::serve(listener, router.fallback_service(own)).into_future());
+    let mut catga = Command::new(env!("CARGO_BIN_EXE_catga"));
+    let output = catga.env_clear().args(["status", "--at", &at]).output().expect("it runs");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("cannot decode"), "{output:?}");
+    node.shutdown().await;
+}
