@@ -94,22 +94,7 @@ pub struct EffectJob {
     pub application: Option<String>,
     /// The saga in that application.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub saga: Option<NamedSaga>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaNamedSaga))]
-pub struct NamedSaga {
-    pub command: String,
-    pub key: String,
-    #[cfg_attr(feature = "schemas", schema(required))]
-    pub principal: Option<String>,
-}
-
-impl From<SagaName> for NamedSaga {
-    fn from(SagaName { command, key, principal }: SagaName) -> Self {
-        Self { command, key, principal }
-    }
+    pub saga: Option<SagaName>,
 }
 
 /// The aggregates that the program names with `Routes::history`.
@@ -322,7 +307,7 @@ pub struct Cause {
     pub event: Option<CauseEvent>,
     /// The saga that it is or belongs to.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub saga: Option<NamedSaga>,
+    pub saga: Option<SagaName>,
     /// The position of the event that a step has awaited, which has a tree of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaited: Option<String>,

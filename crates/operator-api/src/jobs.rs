@@ -10,7 +10,7 @@ use serde_json::Value;
 #[serde(rename_all = "camelCase")]
 pub struct Job {
     /// Its name. A viewer does not get it.
-    #[cfg_attr(feature = "schemas", schema(required = false))]
+    #[serde(default)]
     pub name: String,
     /// The name of its command.
     pub command: String,
@@ -28,7 +28,7 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
-    #[cfg_attr(feature = "schemas", schema(required = false))]
+    #[serde(default)]
     pub version: u64,
     /// True if an attempt may be running. A viewer does not get it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -100,5 +100,17 @@ impl From<Job> for ViewerJob {
             principal: None,
         };
         Self { command, due, attempts, compensated_saga: compensated_saga.map(without_names) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_viewer_gets_decodes_as_a_job() {
+        let seen = ViewerJob::from(Job { attempts: 2, ..Job::default() });
+        let json = serde_json::to_value(seen).expect("it encodes");
+        assert_eq!(Job::deserialize(json).expect("it decodes").attempts, 2);
     }
 }

@@ -198,7 +198,7 @@ pub struct System {
 #[serde(rename_all = "camelCase")]
 pub struct Jobs {
     /// The open sagas.
-    pub sagas: Vec<SagaCount>,
+    pub sagas: Vec<OpenSagas>,
     /// The jobs that wait.
     pub waiting_sends: u64,
     /// Those of them that keep failing.
@@ -226,7 +226,7 @@ pub struct SendBacklog {
 /// The open sagas of one command in one state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaOpenSagas))]
-pub struct SagaCount {
+pub struct OpenSagas {
     /// The command that began them.
     pub command: String,
     /// `running`, `waiting`, `paused`, `compensating` or `stuck`.

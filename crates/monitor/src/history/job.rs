@@ -44,6 +44,6 @@ fn job_of_sender(JobSender { application, name, saga, is_compensation }: JobSend
         kind: kind.to_owned(),
         name: Some(name),
         application: Some(application),
-        saga: saga.map(Into::into),
+        saga,
     }
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use catga_operator_api::monitoring::{Build, NodeReport, Reader, SagaCount, SendBacklog, System};
+use catga_operator_api::monitoring::{Build, NodeReport, Reader, OpenSagas, SendBacklog, System};
 use catga_runtime::{ClusterStatus, Node, SubscriberState};
 
 use crate::ServerFacts;
@@ -74,7 +74,7 @@ fn read_metrics(report: &mut NodeReport, text: &str) -> BTreeMap<String, String>
             "sagas" => {
                 // The metric has the command as it is escaped in the name of a stream.
                 let command = label("command").replace("%2F", "/").replace("%25", "%");
-                sagas.push(SagaCount { command, state: label("state"), count: value });
+                sagas.push(OpenSagas { command, state: label("state"), count: value });
             }
             // Only the node that counts the scheduled work has this metric.
             "sends" if label("state") == "waiting" => {
@@ -93,7 +93,7 @@ fn read_metrics(report: &mut NodeReport, text: &str) -> BTreeMap<String, String>
         }
     }
     report.systems.sort_by(|a, b| a.name.cmp(&b.name));
-    let rank = |sagas: &SagaCount| SAGA_STATES.iter().position(|state| *state == sagas.state);
+    let rank = |sagas: &OpenSagas| SAGA_STATES.iter().position(|state| *state == sagas.state);
     sagas.sort_by(|a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
     if let Some(jobs) = &mut report.jobs {
         jobs.sagas = sagas;

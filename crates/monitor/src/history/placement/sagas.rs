@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use catga_operator_api::history::{Cause, CauseKind, CauseState, Gap, NamedSaga, Remote};
+use catga_operator_api::history::{Cause, CauseKind, CauseState, Gap, Remote};
 use catga_runtime::{DecodedSagaEvent, SagaName, Trails};
 use catga_vocabulary::{RecordedEvent, StreamName};
 use serde_json::Value;
@@ -76,7 +76,7 @@ impl Placement<'_> {
         }
         let step = self.children.get(&(name.command.clone(), name.key.clone())).copied();
         let cause = named(CauseKind::Saga, &name.command, CauseState::Open);
-        let saga = Some(NamedSaga::from(name));
+        let saga = Some(name);
         let began = Some(first.meta.at.to_string());
         let saga = self.push(step.or(starter), Cause { saga, began, ..cause });
         let run = Run { saga, plans: BTreeMap::new(), steps: BTreeMap::new() };
