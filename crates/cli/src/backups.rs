@@ -1,4 +1,4 @@
-//! Makes, lists and restores backups.
+//! Makes, lists and restores backups, and resumes the jobs of a restored one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::{Done, Output, OutputFormat, Program, progress};
 /// How long a backup may take. The first one copies everything.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// How many backups the table shows. A schedule leaves 1,440 of one day.
+/// How many backups the table shows. A backup each minute makes 1,440 a day.
 const SHOWN_MAX: usize = 20;
 
 /// Makes a backup with the node of `target`.
@@ -76,7 +76,7 @@ pub(crate) fn list(dir: &Path, output: Output) -> Done {
 }
 
 /// Creates the data directory `into` of a new node from a backup, and prints how to start the node. `to` names the
-/// kind of servers that store the restored journal, and `replace` the journal that may end there.
+/// kind of servers that store the restored journal, and `replace` the existing journal there that may be replaced.
 pub(crate) async fn restore(
     program: &Program,
     (from, which): (&Path, Which),

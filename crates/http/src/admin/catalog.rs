@@ -49,7 +49,7 @@ fn neighbours(all: &BTreeMap<String, BTreeSet<&'static str>>) -> Vec<Neighbour> 
     neighbours.collect()
 }
 
-pub(super) const ROUTES: &[AdminRoute] = &[(SHOW, |it| Box::pin(show(it)))];
+pub(super) const ROUTES: &[AdminRoute] = &[(SHOW, |request| Box::pin(show(request)))];
 
 const SHOW: BuiltIn = BuiltIn {
     path: "/cluster/catalog",

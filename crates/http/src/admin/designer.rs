@@ -8,7 +8,7 @@ use crate::Role;
 use crate::openapi::document::{BuiltIn, Reply};
 use crate::schema::built_in::named;
 
-pub(super) const ROUTES: &[AdminRoute] = &[(LIST, |it| Box::pin(list(it)))];
+pub(super) const ROUTES: &[AdminRoute] = &[(LIST, |request| Box::pin(list(request)))];
 
 const LIST: BuiltIn = BuiltIn {
     path: "/cluster/designer/outlines",

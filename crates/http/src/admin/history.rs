@@ -62,10 +62,10 @@ impl HistoryState {
 }
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (EVENTS, |it| Box::pin(events(it))),
-    (STREAM, |it| Box::pin(stream(it))),
-    (OWN_EVENTS, |it| Box::pin(events(it))),
-    (EFFECT, |it| Box::pin(effect(it))),
+    (EVENTS, |request| Box::pin(events(request))),
+    (STREAM, |request| Box::pin(stream(request))),
+    (OPERATOR_EVENTS, |request| Box::pin(events(request))),
+    (EFFECT, |request| Box::pin(effect(request))),
 ];
 
 const NAME: QueryParam = QueryParam::text("name", "Events of this name; repeatable");
@@ -128,7 +128,7 @@ const EFFECT: BuiltIn = BuiltIn {
     ..EVENTS
 };
 
-const OWN_EVENTS: BuiltIn =
+const OPERATOR_EVENTS: BuiltIn =
     BuiltIn { path: "/cluster/history/events", name: "CatgaEvents", ..EVENTS };
 
 /// Lets the next reads see each acknowledged event, if a leader confirms that soon. An operator must also see the

@@ -20,7 +20,7 @@ const STREAMS_MAX: usize = 100;
 /// The least bytes that the file has for an event besides its payload.
 const EVENT_BYTES_MIN: usize = 200;
 
-pub(super) const ROUTES: &[AdminRoute] = &[(EXPORT, |it| Box::pin(export(it)))];
+pub(super) const ROUTES: &[AdminRoute] = &[(EXPORT, |request| Box::pin(export(request)))];
 
 const EXPORT: BuiltIn = BuiltIn {
     path: "/cluster/incident",
@@ -53,8 +53,14 @@ struct Selection {
     saga: Option<(String, String, Option<String>)>,
     streams: Vec<String>,
     has_all_streams: bool,
-    /// The parameter that ends the streams, and its value.
-    end: Option<(&'static str, Position)>,
+    end: Option<End>,
+}
+
+/// Where the streams end.
+#[derive(Clone, Copy)]
+enum End {
+    At(Position),
+    Before(Position),
 }
 
 async fn export(request: &mut AdminRequest) -> Answer {
@@ -75,7 +81,7 @@ impl Selection {
         let saga = (command, key, query.text("principal"));
         let streams = query.texts("stream");
         let has_all_streams = query.flag("all");
-        let ends = ["position", "before"].map(|name| Some((name, query.one(name, position)?)));
+        let ends = ["position", "before"].map(|name| query.one(name, position));
         query.finish()?;
         let names_streams = has_all_streams || !streams.is_empty();
         let saga = match saga {
@@ -92,10 +98,11 @@ impl Selection {
         }
         let end = match ends {
             [Some(_), Some(_)] => return Err(Rejection::invalid("before", "excludes `position`")),
-            [position, before] => position.or(before),
+            [position, before] => position.map(End::At).or(before.map(End::Before)),
         };
         match end {
-            Some((name, _)) if saga.is_some() && !names_streams => {
+            Some(end) if saga.is_some() && !names_streams => {
+                let name = if matches!(end, End::At(_)) { "position" } else { "before" };
                 Err(Rejection::invalid(name, "applies to streams; a saga is exported as it is now"))
             }
             _ => Ok(Self { saga, streams, has_all_streams, end }),
@@ -110,14 +117,15 @@ impl Selection {
             None => None,
         };
         let applied = node.position();
-        let (name, end) = self.end.unwrap_or(("position", applied));
+        let bound = self.end.unwrap_or(End::At(applied));
+        let (End::At(end) | End::Before(end)) = bound;
         node.events().all_tenants().before(end).check_places()?;
         if end.offset > applied.offset {
             let what =
                 format!("nothing is recorded at {end}: this node has applied up to {applied}");
             return Err(Rejection::Missing(what));
         }
-        if name == "position" {
+        if matches!(bound, End::At(_)) {
             let before = Position { offset: end.offset.next(), ..end };
             let events = self.events(node, BTreeSet::new(), before).await?;
             return Ok(Incident { saga, events, outcome: None });

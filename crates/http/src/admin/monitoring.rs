@@ -10,7 +10,7 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] =
-    &[(NODES, |it| Box::pin(nodes(it))), (SERIES, |it| Box::pin(series(it)))];
+    &[(NODES, |request| Box::pin(nodes(request))), (SERIES, |request| Box::pin(series(request)))];
 
 const NODES: BuiltIn = BuiltIn {
     path: "/cluster/nodes",

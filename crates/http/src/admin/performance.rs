@@ -13,11 +13,11 @@ use crate::schema::built_in::named;
 const PROFILE_SECONDS: u64 = 10;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (ADVICE, |it| Box::pin(advice(it))),
-    (SLOW, |it| Box::pin(slow(it))),
-    (HOT_STREAMS, |it| Box::pin(hot_streams(it))),
-    (PROFILE, |it| Box::pin(profile(it))),
-    (START_PROFILE, |it| Box::pin(start_profile(it))),
+    (ADVICE, |request| Box::pin(advice(request))),
+    (SLOW, |request| Box::pin(slow(request))),
+    (HOT_STREAMS, |request| Box::pin(hot_streams(request))),
+    (PROFILE, |request| Box::pin(profile(request))),
+    (START_PROFILE, |request| Box::pin(start_profile(request))),
 ];
 
 const ADVICE: BuiltIn = BuiltIn {

@@ -16,14 +16,14 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] = &[
-    (list::OPERATION, |it| Box::pin(list::list(it))),
-    (STATUS, |it| Box::pin(status(it))),
-    (CANCEL, |it| Box::pin(cancel(it))),
-    (RETRY, |it| Box::pin(retry(it))),
-    (SKIP, |it| Box::pin(skip(it))),
-    (ACCEPT, |it| Box::pin(accept(it))),
-    (REPLACE, |it| Box::pin(replace(it))),
-    (SETTLE, |it| Box::pin(settle(it))),
+    (list::OPERATION, |request| Box::pin(list::list(request))),
+    (STATUS, |request| Box::pin(status(request))),
+    (CANCEL, |request| Box::pin(cancel(request))),
+    (RETRY, |request| Box::pin(retry(request))),
+    (SKIP, |request| Box::pin(skip(request))),
+    (ACCEPT, |request| Box::pin(accept(request))),
+    (REPLACE, |request| Box::pin(replace(request))),
+    (SETTLE, |request| Box::pin(settle(request))),
 ];
 
 const KEY: QueryParam = QueryParam::text(

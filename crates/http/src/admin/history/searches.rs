@@ -20,9 +20,9 @@ use crate::schema::built_in::named;
 const LAG_WAIT: Duration = Duration::from_millis(500);
 
 pub(in crate::admin) const ROUTES: &[AdminRoute] = &[
-    (STREAMS, |it| Box::pin(streams(it))),
-    (CAUSES, |it| Box::pin(causes(it))),
-    (FIND, |it| Box::pin(find(it))),
+    (STREAMS, |request| Box::pin(streams(request))),
+    (CAUSES, |request| Box::pin(causes(request))),
+    (FIND, |request| Box::pin(find(request))),
 ];
 
 const STREAMS: BuiltIn = BuiltIn {

@@ -16,11 +16,11 @@ use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::schema::built_in::named;
 
 pub(in crate::admin) const ROUTES: &[AdminRoute] = &[
-    (STATE, |it| Box::pin(past_state(it))),
-    (DIFFERENCE, |it| Box::pin(difference(it))),
-    (OWN_STATE, |it| Box::pin(past_state(it))),
-    (OWN_DIFFERENCE, |it| Box::pin(difference(it))),
-    (AGGREGATES, |it| Box::pin(aggregates(it))),
+    (STATE, |request| Box::pin(past_state(request))),
+    (DIFFERENCE, |request| Box::pin(difference(request))),
+    (OPERATOR_STATE, |request| Box::pin(past_state(request))),
+    (OPERATOR_DIFFERENCE, |request| Box::pin(difference(request))),
+    (AGGREGATES, |request| Box::pin(aggregates(request))),
 ];
 
 /// True if the route is described only if `Routes::history` has registered an aggregate.
@@ -62,7 +62,7 @@ const DIFFERENCE: BuiltIn = BuiltIn {
     ..EVENTS
 };
 
-const OWN_STATE: BuiltIn = BuiltIn {
+const OPERATOR_STATE: BuiltIn = BuiltIn {
     path: "/cluster/history/state",
     name: "CatgaState",
     params: &[],
@@ -70,7 +70,7 @@ const OWN_STATE: BuiltIn = BuiltIn {
     ..STATE
 };
 
-const OWN_DIFFERENCE: BuiltIn = BuiltIn {
+const OPERATOR_DIFFERENCE: BuiltIn = BuiltIn {
     path: "/cluster/history/diff",
     name: "CatgaStateChanges",
     params: &[],
