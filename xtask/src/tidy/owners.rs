@@ -43,9 +43,10 @@ pub(super) fn check(rust: &[RustFile<'_>]) -> Vec<Finding> {
     for ((_, name), named) in types {
         let files = Vec::from_iter(named.files_with_methods);
         // Tokens do not show to which of several types with one name an `impl` belongs.
-        if named.definitions <= 1 && files.len() > FILES_MAX {
+        let files_max = FILES_MAX * named.definitions.max(1);
+        if files.len() > files_max {
             let what =
-                format!("`{name}` has methods in over {FILES_MAX} files: {}", files.join(", "));
+                format!("`{name}` has methods in over {files_max} files: {}", files.join(", "));
             let remedy = "merge the files, or give one of its jobs a type of its own";
             findings.push(Finding::error(files[0], 1, what, remedy));
         }
@@ -107,8 +108,16 @@ mod tests {
     }
 
     #[test]
-    fn types_that_share_a_name_are_not_counted_together() {
+    fn types_that_share_a_name_have_three_files_each() {
         assert_eq!(found(4, "pub(super) struct Reader; impl Reader {}"), []);
+        let file = |number| {
+            let text = if number < 2 { "struct Reader; impl Reader {}" } else { "impl Reader {}" };
+            File::new(&format!("crates/a/src/f{number}.rs"), text)
+        };
+        for (count, findings) in [(6, 0), (7, 1)] {
+            let all: Vec<_> = (0..count).map(file).collect();
+            assert_eq!(check(&files::rust(&all).0).len(), findings);
+        }
     }
 
     #[test]
