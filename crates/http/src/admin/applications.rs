@@ -2,7 +2,7 @@
 
 use axum::http::{Method, StatusCode};
 use catga_operator_api::List;
-use catga_operator_api::applications::{HandOver, Importer, Lost};
+use catga_operator_api::applications::{HandOver, Importer};
 
 use super::backup::{BackupDirectory, backup_reply};
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
@@ -26,7 +26,7 @@ const LOST: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     params: &[("application", "The name of the import")],
     answer: "What is lost",
-    reply: Reply::Named(named!(Lost, "CatgaLost")),
+    reply: Reply::Named(named!(catga_operator_api::applications::Lost, "CatgaLost")),
     ..BuiltIn::FOR_OPERATORS
 };
 

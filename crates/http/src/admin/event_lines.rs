@@ -2,7 +2,6 @@
 
 use axum::http::{Method, StatusCode};
 use catga_operator_api::List;
-use catga_operator_api::event_lines::{ExportedPage, LeftBehind};
 use catga_runtime::ImportTarget;
 
 use super::parameters::cursor;
@@ -38,7 +37,7 @@ const EXPORT: BuiltIn = BuiltIn {
         QueryParam::flag("decrypt", "Personal data as plain text"),
     ],
     answer: "A page",
-    reply: Reply::Named(named!(ExportedPage, "CatgaExportedPage")),
+    reply: Reply::Named(named!(catga_operator_api::event_lines::ExportedPage, "CatgaExportedPage")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -48,7 +47,7 @@ const LEFT_BEHIND: BuiltIn = BuiltIn {
     summary: "Counts what an export lacks besides events, such as open sagas and sends",
     query: &[QueryParam::text("before", "The `before` of the export; later events count too")],
     answer: "An item for each kind",
-    reply: Reply::Named(named!(List<LeftBehind>, "CatgaLeftBehindList")),
+    reply: Reply::Named(named!(List<catga_operator_api::event_lines::LeftBehind>, "CatgaLeftBehindList")),
     ..BuiltIn::FOR_OPERATORS
 };
 

@@ -1,7 +1,6 @@
 //! The state of all members, and their series. Neither needs a leader.
 
 use catga_monitor::{SeriesQuery, nodes_for_viewer};
-use catga_operator_api::monitoring::{ClusterNodes, ClusterSeries};
 
 use super::history::rejection::Rejection;
 use super::request::{AdminRequest, AdminRoute, Answer, found};
@@ -18,7 +17,7 @@ const NODES: BuiltIn = BuiltIn {
     summary: "Asks each member for its state and its findings",
     role: Some(Role::Viewer),
     answer: "The members, at most 2 s ago",
-    reply: Reply::Named(named!(ClusterNodes, "CatgaNodes")),
+    reply: Reply::Named(named!(catga_operator_api::monitoring::ClusterNodes, "CatgaNodes")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -48,7 +47,7 @@ const SERIES: BuiltIn = BuiltIn {
     summary: "Reads the recent series of all members, merged",
     query: &[SECONDS, POINTS, SELECT, SUBJECT, CHANGES],
     answer: "The selected series",
-    reply: Reply::Named(named!(ClusterSeries, "CatgaSeries")),
+    reply: Reply::Named(named!(catga_operator_api::monitoring::ClusterSeries, "CatgaSeries")),
     ..NODES
 };
 

@@ -1,7 +1,7 @@
 //! Advice, slow commands, hot streams and profiles of all members.
 
 use axum::http::{Method, StatusCode};
-use catga_operator_api::performance::{AdviceList, HotStreams, LastProfile, SlowCommands};
+use catga_operator_api::performance::{LastProfile, SlowCommands};
 
 use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
@@ -26,7 +26,7 @@ const ADVICE: BuiltIn = BuiltIn {
     summary: "Says what slows the cluster down, and what to do about it",
     role: Some(Role::Viewer),
     answer: "The advice; none for a healthy cluster",
-    reply: Reply::Named(named!(AdviceList, "CatgaAdviceList")),
+    reply: Reply::Named(named!(catga_operator_api::performance::AdviceList, "CatgaAdviceList")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -53,7 +53,7 @@ const HOT_STREAMS: BuiltIn = BuiltIn {
     name: "ListHotStreams",
     summary: "Lists the streams and tags with the most conflicts and waiting in the last minute",
     answer: "At most 32. A viewer gets only their categories",
-    reply: Reply::Named(named!(HotStreams, "CatgaHotStreams")),
+    reply: Reply::Named(named!(catga_operator_api::performance::HotStreams, "CatgaHotStreams")),
     ..ADVICE
 };
 

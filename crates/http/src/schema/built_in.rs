@@ -17,10 +17,11 @@ pub(crate) struct Named {
 }
 
 /// The [`Named`] of a type, which has this name in the document. A list, such as `Page<Lease>`, can have any name.
+/// Only tests use the type, so write its path if the file has no other use for it.
 macro_rules! named {
     ($list:ident<$item:ty>, $name:literal) => {
         $crate::schema::built_in::Named {
-            name: $crate::schema::built_in::name_of::<$list<$item>>($name),
+            name: $name,
             #[cfg(test)]
             derived: || {
                 let list = ($name.to_owned(), <$list<$item> as utoipa::PartialSchema>::schema());
@@ -30,19 +31,13 @@ macro_rules! named {
     };
     ($type:ty, $name:literal) => {
         $crate::schema::built_in::Named {
-            name: $crate::schema::built_in::name_of::<$type>($name),
+            name: $name,
             #[cfg(test)]
             derived: $crate::schema::built_in::derived::<$type>,
         }
     };
 }
 pub(crate) use named;
-
-/// Returns `name`. By it [`named`] uses its type also outside of tests, so that a route can import that type.
-pub(crate) const fn name_of<T>(name: &'static str) -> &'static str {
-    let _ = std::marker::PhantomData::<T>;
-    name
-}
 
 /// The `wanted` schemas, with those that they refer to.
 pub(crate) fn read(mut wanted: Vec<String>) -> Map<String, Value> {

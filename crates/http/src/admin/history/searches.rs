@@ -5,7 +5,6 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use catga_host::timeout;
 use catga_monitor::{WrongPosition, find_id, recent_streams};
-use catga_operator_api::history::{CauseTree, FoundIds, RecentStreams};
 use catga_runtime::Trails;
 use catga_vocabulary::{Offset, Position};
 
@@ -31,7 +30,7 @@ const STREAMS: BuiltIn = BuiltIn {
     summary: "Lists the 100 streams that changed last",
     query: &[QueryParam::text("category", "Streams of this category, such as `order`")],
     answer: "The streams, the newest first",
-    reply: Reply::Named(named!(RecentStreams, "CatgaRecentStreams")),
+    reply: Reply::Named(named!(catga_operator_api::history::RecentStreams, "CatgaRecentStreams")),
     ..EVENTS
 };
 
@@ -42,7 +41,7 @@ const CAUSES: BuiltIn = BuiltIn {
     params: &[("position", "The position of any effect or event of the tree")],
     query: &[QueryParam::text("after", "The `next` of the former page")],
     answer: "Up to 500 effects of the tree",
-    reply: Reply::Named(named!(CauseTree, "CatgaCauseTree")),
+    reply: Reply::Named(named!(catga_operator_api::history::CauseTree, "CatgaCauseTree")),
     ..EVENTS
 };
 
@@ -52,7 +51,7 @@ const FIND: BuiltIn = BuiltIn {
     summary: "Finds what an id stands for",
     query: &[QueryParam::text("id", "Required: any id, a caller, or a value"), FROM],
     answer: "All that has this id",
-    reply: Reply::Named(named!(FoundIds, "CatgaFoundIds")),
+    reply: Reply::Named(named!(catga_operator_api::history::FoundIds, "CatgaFoundIds")),
     ..EVENTS
 };
 
