@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// A lease that a process holds, or has held and that has not expired yet.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaLease))]
+#[serde(rename_all = "camelCase")]
 pub struct Lease {
     /// Its name.
     pub name: String,

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use crate::openapi::document::{PROBLEM, Reply, SAGA_ACCEPTED};
 use crate::openapi::route_path::path_params;
 use crate::schema::built_in::read;
-use crate::schema::json::to_json;
+use crate::schema::json::{to_json, visit};
 
 #[test]
 fn each_route_declares_the_parameters_of_its_path() {
@@ -29,6 +29,12 @@ fn the_file_of_schemas_agrees_with_the_types() {
         for (name, schema) in derived {
             let mut schema = to_json(&schema);
             schema.sort_all_objects();
+            visit(&mut schema, &mut |part| {
+                let fields = part.get("properties").and_then(|fields| fields.as_object());
+                for field in fields.into_iter().flat_map(|fields| fields.keys()) {
+                    assert!(!field.contains('_'), "`{name}` needs `rename_all` for `{field}`");
+                }
+            });
             let known = schemas.insert(name.clone(), schema.clone());
             assert!(known.is_none_or(|known| known == schema), "two types are called {name}");
         }
