@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use catga::Timestamp;
 use catga::tools::Which;
-use catga_operator_api::sagas::{SagaList, SagaSummary};
+use catga_operator_api::sagas::{SagaGroups, SagaSummary};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
@@ -186,7 +186,7 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
         }
         SagasCommand::Groups(filter) => {
             let path = format!("/cluster/sagas?group=cause{}", filter.query());
-            let mut found = target.connect().await?.get::<SagaList>(&path).await?;
+            let mut found = target.connect().await?.get::<SagaGroups>(&path).await?;
             if let Some(prefix) = &filter.key {
                 group_id::narrow(&mut found, prefix)?;
             }

@@ -1,16 +1,15 @@
 //! The id of a row of `sagas groups`. With `--key` it includes that prefix, so that a repair reaches no other saga.
 
-use catga_operator_api::sagas::SagaList;
+use catga_operator_api::sagas::SagaGroups;
 use percent_encoding::percent_decode_str;
 
 use crate::node::Reply;
 use crate::operator::encoded;
 
 /// Appends `prefix` to the id of each group.
-pub(super) fn narrow(found: &mut Reply<SagaList>, prefix: &str) -> serde_json::Result<()> {
-    let SagaList::Groups(all) = &found.body else { return Ok(()) };
+pub(super) fn narrow(found: &mut Reply<SagaGroups>, prefix: &str) -> serde_json::Result<()> {
     let mut narrowed = found.sent("groups").to_vec();
-    for (group, json) in all.groups.iter().zip(&mut narrowed) {
+    for (group, json) in found.groups.iter().zip(&mut narrowed) {
         json["id"] = format!("{}:{}", group.id, encoded(prefix)).into();
     }
     found.set("groups", narrowed.into())

@@ -1,6 +1,8 @@
 //! Writes lists of sagas, their groups and the status of one as text.
 
-use catga_operator_api::sagas::{FoundSaga, FoundSagas, SagaGroup, SagaList, SagaRun, StepStatus};
+use catga_operator_api::sagas::{
+    FoundSaga, FoundSagas, SagaGroup, SagaGroups, SagaRun, StepStatus,
+};
 
 use crate::output::{Row, lines_of, row, table_of};
 use crate::search::{progress, table_of_hits};
@@ -34,24 +36,15 @@ pub(crate) fn sagas(sagas: &[FoundSaga]) -> String {
     table_of_hits(sagas.iter().map(row).collect())
 }
 
-pub(super) fn groups(found: &SagaList) -> String {
-    let (rows, is_complete): (Vec<Row>, bool) = match found {
-        SagaList::Groups(found) => {
-            let row = |group: &SagaGroup| row!(group; id, seen, command, state, count, code, since, cause);
-            (found.groups.iter().map(row).collect(), found.complete)
-        }
-        SagaList::Counts(found) => {
-            let rows = found.groups.iter().map(|group| row!(group; command, state, count, code));
-            (rows.collect(), found.complete)
-        }
-        SagaList::Page(page) => return list(page, "open sagas", false),
-    };
+pub(super) fn groups(found: &SagaGroups) -> String {
+    let row = |group: &SagaGroup| row!(group; id, seen, command, state, count, code, since, cause);
+    let rows = Vec::from_iter(found.groups.iter().map(row));
     let mut text = if rows.is_empty() {
         "no blocked or failing sagas were found".to_owned()
     } else {
         table_of(&rows)
     };
-    if !is_complete {
+    if !found.complete {
         text += "\nThe search was cut short, so there are at least these. Narrow it with --command or --key.";
     }
     text

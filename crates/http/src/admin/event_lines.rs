@@ -47,7 +47,10 @@ const LEFT_BEHIND: BuiltIn = BuiltIn {
     summary: "Counts what an export lacks besides events, such as open sagas and sends",
     query: &[QueryParam::text("before", "The `before` of the export; later events count too")],
     answer: "An item for each kind",
-    reply: Reply::Named(named!(List<catga_operator_api::event_lines::LeftBehind>, "CatgaLeftBehindList")),
+    reply: Reply::Named(named!(
+        List<catga_operator_api::event_lines::LeftBehind>,
+        "CatgaLeftBehindList"
+    )),
     ..BuiltIn::FOR_OPERATORS
 };
 

@@ -229,7 +229,12 @@ async fn effect(request: &mut AdminRequest) -> Answer {
 }
 
 /// Answers with a page of `events`, or with a live stream if the client asks for it.
-async fn read(mut events: Events, version: Option<u64>, mut parameters: Parameters, request: &AdminRequest) -> Answer {
+async fn read(
+    mut events: Events,
+    version: Option<u64>,
+    mut parameters: Parameters,
+    request: &AdminRequest,
+) -> Answer {
     for name in parameters.texts("name") {
         events = events.named(name);
     }

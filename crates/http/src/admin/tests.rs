@@ -49,5 +49,7 @@ fn the_file_of_schemas_agrees_with_the_types() {
         include_str!("../schema/built_in.json").lines().eq(current.lines()),
         "the file is outdated: run `UPDATE_MANUAL=1 cargo xtask test crates/http schemas`"
     );
-    assert!(read(all.iter().map(|named| named.name.to_owned()).collect()).keys().eq(schemas.keys()));
+    assert!(
+        read(all.iter().map(|named| named.name.to_owned()).collect()).keys().eq(schemas.keys())
+    );
 }

@@ -40,10 +40,5 @@ fn job_of_sender(JobSender { application, name, saga, is_compensation }: JobSend
         Some(saga) if is_compensation => ("compensation", saga.command.clone()),
         Some(saga) => ("step", saga.command.clone()),
     };
-    EffectJob {
-        kind: kind.to_owned(),
-        name: Some(name),
-        application: Some(application),
-        saga,
-    }
+    EffectJob { kind: kind.to_owned(), name: Some(name), application: Some(application), saga }
 }

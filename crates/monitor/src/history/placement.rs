@@ -232,7 +232,8 @@ impl<'n> Placement<'n> {
             self.gap(Gap::MoreEvents);
         }
         if self.offset == self.asked.position().offset
-            && let Some(at) = later.iter().position(|event| Some(event.meta.index) == self.asked.index())
+            && let Some(at) =
+                later.iter().position(|event| Some(event.meta.index) == self.asked.index())
         {
             let asked = self.event(owner, later[at]);
             let is_ambiguous = self.readers.iter().any(|reader| {

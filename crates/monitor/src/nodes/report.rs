@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use catga_operator_api::monitoring::{Build, NodeReport, Reader, OpenSagas, SendBacklog, System};
+use catga_operator_api::monitoring::{Build, NodeReport, OpenSagas, Reader, SendBacklog, System};
 use catga_runtime::{ClusterStatus, Node, SubscriberState};
 
 use crate::ServerFacts;

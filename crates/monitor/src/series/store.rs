@@ -70,7 +70,9 @@ fn family(metric: Metric) -> Option<Metric> {
     use Metric::{Commands, Faults, Latency, Rejections, Reruns, Stage, Time};
     match metric {
         Commands | Rejections | Faults | Reruns | Time | Latency | Stage => Some(Commands),
-        Metric::PlainCalls | Metric::PlainFaults | Metric::PlainTime | Metric::PlainLatency => Some(Metric::PlainCalls),
+        Metric::PlainCalls | Metric::PlainFaults | Metric::PlainTime | Metric::PlainLatency => {
+            Some(Metric::PlainCalls)
+        }
         _ => None,
     }
 }

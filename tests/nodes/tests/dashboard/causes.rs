@@ -539,7 +539,8 @@ fn late_event_of_a_large_transaction_is_found_by_its_version_and_is_in_its_tree(
             assert_eq!(from(version).await["version"], version);
         }
         assert_eq!(from(2001).await, Value::Null);
-        let page = async |query: &str| site[0].json(&format!("/cluster/history/events{query}")).await;
+        let page =
+            async |query: &str| site[0].json(&format!("/cluster/history/events{query}")).await;
         let first = page("?stream=parcel/p-1&limit=1&version=17").await;
         let next = first["next"].as_str().expect("a link");
         assert_eq!(page(next).await["events"][0]["version"], 18);
@@ -571,7 +572,8 @@ fn late_event_of_a_large_transaction_has_its_own_consequences_and_no_others() {
             let tree = site[0].json(&format!("/cluster/history/causes/{position}.{index}")).await;
             let causes = tree["causes"].as_array().expect("causes");
             let asked = causes.iter().find(|cause| cause["event"]["index"] == index);
-            let delivery = format!("{}/refunds", asked.expect("it is placed")["id"].as_str().expect("an id"));
+            let delivery =
+                format!("{}/refunds", asked.expect("it is placed")["id"].as_str().expect("an id"));
             assert_eq!(causes.iter().any(|cause| cause["parent"] == delivery), has_consequence);
         }
     });
