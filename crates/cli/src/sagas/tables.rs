@@ -38,11 +38,10 @@ pub(crate) fn sagas(sagas: &[FoundSaga]) -> String {
 
 pub(super) fn groups(found: &SagaGroups) -> String {
     let row = |group: &SagaGroup| row!(group; id, seen, command, state, count, code, since, cause);
-    let rows = Vec::from_iter(found.groups.iter().map(row));
-    let mut text = if rows.is_empty() {
+    let mut text = if found.groups.is_empty() {
         "no blocked or failing sagas were found".to_owned()
     } else {
-        table_of(&rows)
+        table_of(&Vec::from_iter(found.groups.iter().map(row)))
     };
     if !found.complete {
         text += "\nThe search was cut short, so there are at least these. Narrow it with --command or --key.";

@@ -67,12 +67,13 @@ fn empty() -> Slots {
 
 /// For a metric of messages, the one that counts their calls.
 fn family(metric: Metric) -> Option<Metric> {
-    use Metric::{Commands, Faults, Latency, Rejections, Reruns, Stage, Time};
+    use Metric::{
+        Commands, Faults, Latency, PlainCalls, PlainFaults, PlainLatency, PlainTime, Rejections,
+        Reruns, Stage, Time,
+    };
     match metric {
         Commands | Rejections | Faults | Reruns | Time | Latency | Stage => Some(Commands),
-        Metric::PlainCalls | Metric::PlainFaults | Metric::PlainTime | Metric::PlainLatency => {
-            Some(Metric::PlainCalls)
-        }
+        PlainCalls | PlainFaults | PlainTime | PlainLatency => Some(PlainCalls),
         _ => None,
     }
 }
