@@ -77,7 +77,10 @@ impl MemoryBroker {
 
     /// Breaks all connections, and refuses new ones until [`resume`](Self::resume).
     pub fn stop(&self) {
-        self.change(|state| (state.is_down, state.outages) = (true, state.outages + 1));
+        self.change(|state| {
+            state.is_down = true;
+            state.outages += 1;
+        });
     }
 
     /// Accepts connections again.

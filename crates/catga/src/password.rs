@@ -1,3 +1,5 @@
+//! [`Password`], which is never stored. `hashing` makes its slow hashes.
+
 #[cfg(feature = "passwords")]
 mod hashing;
 

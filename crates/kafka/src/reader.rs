@@ -142,7 +142,10 @@ impl PartitionReader {
                 let entry = Entry { offset, behind: self.reported_backlog, message: *message };
                 return Ok(Some(Reading::entry(entry, proof)));
             }
-            Fetched::End(offset) => (self.passed, self.is_at_end) = (offset, true),
+            Fetched::End(offset) => {
+                self.passed = offset;
+                self.is_at_end = true;
+            }
             Fetched::Doubt => self.rewind(),
             Fetched::Failed(why) => return Err(self.failed(&why)),
         }

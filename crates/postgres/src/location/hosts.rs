@@ -74,10 +74,12 @@ fn default_host() -> &'static str {
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, port, .. } = self;
-        match self.is_socket() {
-            true if *port == DEFAULT_PORT => f.write_str(name),
-            false if name.contains(':') => write!(f, "[{name}]:{port}"),
-            _ => write!(f, "{name}:{port}"),
+        if self.is_socket() && *port == DEFAULT_PORT {
+            f.write_str(name)
+        } else if !self.is_socket() && name.contains(':') {
+            write!(f, "[{name}]:{port}")
+        } else {
+            write!(f, "{name}:{port}")
         }
     }
 }

@@ -183,7 +183,10 @@ impl Record {
         let effect = &mut self.effect;
         match fate {
             Fate::Kept => return,
-            Fate::Removed => (effect.answer, effect.key) = (RecordedAnswer::None, None),
+            Fate::Removed => {
+                effect.answer = RecordedAnswer::None;
+                effect.key = None;
+            }
             Fate::Emptied => {
                 effect.answer = match effect.answer {
                     RecordedAnswer::Rejection(_) => RecordedAnswer::Rejection(Bytes::new()),

@@ -109,7 +109,10 @@ impl Scan {
             };
             match frame.kind {
                 FrameKind::BATCH | FrameKind::MARK => self.note_synced(&frame),
-                FrameKind::SEAL => (self.sealed, self.at_end) = (true, true),
+                FrameKind::SEAL => {
+                    self.sealed = true;
+                    self.at_end = true;
+                }
                 _ => return Ok(Some(frame)),
             }
         }
