@@ -1,3 +1,5 @@
+//! CORS: parses the allowed origins, and answers their browsers.
+
 use std::str::FromStr;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! The ports that copy files between nodes: for snapshots, and to repair the history.
+
 use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_vocabulary::Fault;

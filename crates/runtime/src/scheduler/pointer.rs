@@ -1,6 +1,6 @@
 //! The keys and values of pointers. A pointer is a small record that says when a work item is due.
 //!
-//! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`. `TIME` is the due time in milliseconds, as 16 hexadecimal
+//! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/NAME`. `TIME` is the due time in milliseconds, as 16 hexadecimal
 //! digits, so the journal lists the pointers of one kind and clock in the order in which they become due.
 
 use std::fmt::Write;
