@@ -97,7 +97,7 @@ impl Streams {
         stream: Option<&StreamName>,
         until: Duration,
     ) -> Option<StreamPermit> {
-        let waiting = self.queues.wait(stream?, &self.node);
+        let waiting = self.queues.wait(stream?, &self.node, until);
         let permit = self.node.deadlines.by(until, waiting).await.ok().flatten()?;
         if let Some(effect) = permit.undecided() {
             self.wait_for_decision(&effect, permit.stream(), until).await;

@@ -12,6 +12,7 @@ mod layers;
 mod metadata;
 mod nested_calls;
 mod one_stream;
+mod overrun_stream;
 mod queries;
 mod read_back;
 mod read_guards;

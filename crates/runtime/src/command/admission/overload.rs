@@ -112,7 +112,8 @@ impl Admission {
         let message = format!(
             "`{name}` would wait too long behind {commands} commands, which need {wait_ms} ms; try again later"
         );
-        Fault::no_room(message).with_retry_after(wait)
+        // The backlog ends with the deadlines of its commands at the latest.
+        Fault::no_room(message).with_retry_after(wait.min(self.node.limits.deadline))
     }
 
     /// The term of the current leader, or `None` while this node knows no leader.

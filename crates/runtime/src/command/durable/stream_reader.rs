@@ -214,7 +214,7 @@ impl StreamReader {
         let permit = if has_permit {
             queues.try_get(stream)?
         } else {
-            queues.wait(stream, &self.streams.node).await?
+            queues.wait(stream, &self.streams.node, self.until).await?
         };
         let undecided = permit.undecided();
         self.used().permits.push(permit);

@@ -58,7 +58,7 @@ impl Turn {
 
         let mut permit = None;
         if let Some(name) = &name {
-            let waiting = queues.wait(name, &commands.node);
+            let waiting = queues.wait(name, &commands.node, until);
             permit = commands.node.deadlines.by(until, waiting).await.ok().flatten();
             if permit.is_some() {
                 // A turn includes a commit, so the later handlers must not take a slow log for a stalled queue.

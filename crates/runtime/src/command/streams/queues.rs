@@ -106,10 +106,14 @@ impl StreamQueues {
     }
 
     /// Waits for the permit of `stream`; `None` if the queue [stalls](STALL_TIMEOUT).
+    ///
+    /// A command gives up its place after nine tenths of the time to its deadline `until`, and misses that deadline.
+    /// Otherwise each command of an overrun stream would get its turn just too late to finish, and none would commit.
     pub(crate) async fn wait(
         self: &Arc<Self>,
         stream: &StreamName,
         node: &NodeContext,
+        until: Duration,
     ) -> Option<StreamPermit> {
         let (sender, mut receiver) = oneshot::channel();
         let mut seen_passes = {
@@ -129,10 +133,16 @@ impl StreamQueues {
 
         let _wait = StreamWait::for_turn(node, self.subject, stream);
         let mut stalled_for = Duration::ZERO;
+        let gives_up_at = until - until.saturating_sub(node.host.now()) / 10;
         loop {
-            let until = node.host.now().saturating_add(STALL_TIMEOUT);
-            if let Ok(received) = node.deadlines.by(until, &mut receiver).await {
+            let next_check = node.host.now().saturating_add(STALL_TIMEOUT).min(gives_up_at);
+            if let Ok(received) = node.deadlines.by(next_check, &mut receiver).await {
                 return received.ok();
+            }
+            if next_check == gives_up_at {
+                drop(receiver);
+                let too_late = until.saturating_add(STALL_TIMEOUT);
+                return node.deadlines.by(too_late, std::future::pending()).await.ok();
             }
 
             let mut by_stream = self.by_stream.lock();

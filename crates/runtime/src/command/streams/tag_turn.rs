@@ -32,7 +32,7 @@ impl TagTurn {
     pub(crate) async fn wait(streams: &Streams, tag: &Tag, until: Duration) -> Option<Box<Self>> {
         let queues = Arc::clone(&streams.tag_queues);
         let name = queue_name(tag);
-        let waiting = queues.wait(&name, &streams.node);
+        let waiting = queues.wait(&name, &streams.node, until);
         let permit = streams.node.deadlines.by(until, waiting).await.ok().flatten()?;
 
         // Make the later commands wait longer before they treat the queue as stalled and leave it. The flag stays set
