@@ -217,7 +217,9 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         }
         let all = "A read model may need `--all-streams`, which exports the data of all tenants.";
         if lacking.is_empty() {
-            return format!("The file may lack a stream: name it after `events export`. {all}");
+            return format!(
+                "Check that the command and its handler are those of the incident. {all}"
+            );
         }
         format!(
             "The handler has read streams that the file lacks: {}. Export again, and name those that exist after \

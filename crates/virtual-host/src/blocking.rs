@@ -12,8 +12,8 @@ use tokio::runtime::{Builder, Handle};
 pub fn block_on<F: Future>(future: F) -> F::Output {
     assert!(
         Handle::try_current().is_err(),
-        "`block_on` cannot run in an asynchronous test: await the future, with `when_async` in place of \
-         `when`"
+        "`block_on` cannot run in an asynchronous test: use `#[test]`, or await the future, with `when_async` \
+         in place of `when`"
     );
     let mut output = None;
     // Boxed before the block, which would hold it twice.
