@@ -169,7 +169,7 @@ export interface components {
             awaited?: string | null;
             /** @description When it began, if that is known. */
             began?: string | null;
-            /** @description The kind of a step, the step that a compensation undoes, the name of a send, or the operator of a repair. */
+            /** @description The kind of a step, the step that a compensation undoes, the name of a job, or the operator of a repair. */
             detail?: string | null;
             /** @description The code of its rejection, or its last error. */
             error?: string | null;
@@ -190,7 +190,7 @@ export interface components {
             /** @description The effect that has last changed it; absent if it has no effect. */
             position?: string | null;
             remote?: components["schemas"]["CatgaCauseRemote"] | null;
-            saga?: components["schemas"]["CatgaNamedSaga"] | null;
+            saga?: components["schemas"]["CatgaSagaName"] | null;
             /** @description Its state when the tree was read. */
             state: components["schemas"]["CatgaCauseState"];
         };
@@ -230,7 +230,7 @@ export interface components {
          */
         CatgaCauseKind: "command" | "call" | "copy" | "event" | "subscriber" | "send" | "saga" | "step" | "compensation" | "repair" | "forgotten";
         CatgaCauseRemote: {
-            /** @description Null for a job of another application that has run as a user. */
+            /** @description Null for background work of another application that has run as a user. */
             application: string | null;
             /** @description The position of the effect in the journal of that application. */
             position: string | null;
@@ -319,7 +319,7 @@ export interface components {
          * @enum {string}
          */
         CatgaClusterState: "serving" | "no-leader" | "no-quorum" | "unavailable";
-        /** @description The saga whose compensation a send repeats. */
+        /** @description The saga whose compensation a job repeats. */
         CatgaCompensatedSaga: {
             /** @description The name of its command. */
             command: string;
@@ -330,13 +330,26 @@ export interface components {
         };
         /** @description Background work that has recorded an effect on behalf of its principal. */
         CatgaEffectJob: {
-            /** @description The application or shard that has the send or the saga, if that is another one. */
+            /** @description The application or shard that has the job or the saga, if that is another one. */
             application?: string | null;
             /** @description `timer`, `send`, `schedule`, `subscriber`, `step`, `compensation`, `saga` or `follow-up`. */
             kind: string;
-            /** @description The name of the send or the subscriber, or the command of the saga. */
+            /** @description The name of the job or the subscriber, or the command of the saga. */
             name?: string | null;
-            saga?: components["schemas"]["CatgaNamedSaga"] | null;
+            saga?: components["schemas"]["CatgaSagaName"] | null;
+        };
+        /** @description A page of an export. */
+        CatgaExportedPage: {
+            /** @description The cursor at which the export ends. */
+            before: string;
+            /** @description The same events, counted. */
+            leftBehind: components["schemas"]["CatgaLeftBehind"][];
+            /** @description The names of the events in this page's range that are not portable. */
+            leftOut: string[];
+            /** @description The lines of the page, each with its line feed. */
+            lines: string;
+            /** @description The cursor at which the next page begins; `None` after the last page. */
+            next?: string | null;
         };
         /** @description One reason why a member is not healthy. */
         CatgaFinding: {
@@ -376,13 +389,36 @@ export interface components {
             next?: string | null;
             /** @description The position of the effect with this message id, or the id itself if it is a position. */
             position: string | null;
+            /**
+             * @description The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
+             *     ones. Later pages may repeat them.
+             */
             sagas: components["schemas"]["CatgaSagaItem"][];
-            /** @description The sends that have not run, with this id in their names or values. */
+            /** @description The jobs that have not run, with this id in their names or values. */
             sends: string[];
             /** @description The only shard that was searched, if the program has shards. */
             shard?: string | null;
             /** @description The streams with this name or this key. */
             streams: components["schemas"]["CatgaStreamHead"][];
+        };
+        /** @description What has moved with a module into an application of its own. */
+        CatgaHandOver: {
+            /** @description The backup from which the new application must be restored. */
+            backup: components["schemas"]["BackupMade"];
+            /** @description The directory of that backup. */
+            backupDir: string;
+            /** @description The names of up to 100 named jobs that stay here although their commands have moved. */
+            namedSendsLeft: string[];
+            /**
+             * Format: int64
+             * @description The number of open sagas that go on in the new application.
+             */
+            sagas: number;
+            /**
+             * Format: int64
+             * @description The number of jobs that will run there.
+             */
+            sends: number;
         };
         CatgaHotStream: components["schemas"]["CatgaStreamHeat"] & {
             /** @description The stream, the tag or the read model. A viewer does not get it. */
@@ -412,18 +448,18 @@ export interface components {
             /** @description The position up to which it has the events. */
             position: string;
         };
-        /** @description The applications that copy events. */
+        /** @description A list that has no pages. */
         CatgaImporters: {
-            /** @description In the order of their names. */
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaImporter"][];
         };
-        /** @description The open jobs of a cluster, as they were last counted. */
+        /** @description The open sagas and jobs of a cluster, as they were last counted. */
         CatgaJobs: {
-            /** @description The commands with sends that are due, the oldest first. */
+            /** @description The commands with jobs that are due, the oldest first. */
             backlogs: components["schemas"]["CatgaSendBacklog"][];
             /**
              * Format: int64
-             * @description The sends that are dead letters.
+             * @description The jobs that are dead letters.
              */
             deadSends: number;
             /**
@@ -435,7 +471,7 @@ export interface components {
             sagas: components["schemas"]["CatgaOpenSagas"][];
             /**
              * Format: int64
-             * @description The sends that wait.
+             * @description The jobs that wait.
              */
             waitingSends: number;
         };
@@ -458,12 +494,35 @@ export interface components {
              */
             token: number;
         };
-        /** @description A page of leases. */
+        /** @description A page of a list. */
         CatgaLeases: {
-            /** @description In the order of their names. */
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaLease"][];
             /** @description Where the next page begins; null after the last. */
             next?: string | null;
+        };
+        /** @description One kind of thing that the new shards will lack, from `ShardExport::left_behind`. */
+        CatgaLeftBehind: {
+            /** @description What the loss means, and what to do. */
+            advice: string;
+            /** @description True if the shards would lack events or unfinished work, such as the second half of a transfer. */
+            blocksMove: boolean;
+            /**
+             * Format: int64
+             * @description How many there are.
+             */
+            count: number;
+            /** @description The names of at most ten. */
+            examples: string[];
+            /** @description True if counting has stopped at a limit, so that there may be more. Exported events are counted without one. */
+            isPartial: boolean;
+            /** @description Its name, such as `open-sagas`. `docs/recipes/grow-to-shards.md` lists all kinds. */
+            kind: string;
+        };
+        /** @description A list that has no pages. */
+        CatgaLeftBehindList: {
+            /** @description The items, in order. */
+            items: components["schemas"]["CatgaLeftBehind"][];
         };
         /** @description Work that has failed for good. */
         CatgaLetter: {
@@ -482,7 +541,7 @@ export interface components {
             error?: string | null;
             /** @description True if a retry or the discard of an event would wait, since its source is paused or this node holds its jobs. */
             held: boolean;
-            /** @description Its id. A viewer does not get that of a send. */
+            /** @description Its id. A viewer does not get that of a job. */
             id?: string | null;
             /** @description `subscriber`, `outbox`, `inbox`, `table` or `send`. */
             kind: string;
@@ -498,7 +557,7 @@ export interface components {
             stream?: string | null;
             /**
              * Format: int64
-             * @description Changes when it fails again, or another dead send takes its name. A viewer does not get it.
+             * @description Changes when it fails again, or another dead job takes its name. A viewer does not get it.
              */
             version?: number | null;
             /**
@@ -544,17 +603,92 @@ export interface components {
              */
             waiting: number;
         };
-        /** @description The dead letters, counted by source and cause. */
+        /** @description A list that has no pages. */
         CatgaLetterGroups: {
-            /** @description The largest first. */
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaLetterGroup"][];
         };
-        /** @description A page of dead letters. */
+        /** @description A page of a list. */
         CatgaLetters: {
-            /** @description Those of subscribers and bridges, then of tables, then of sends. */
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaLetter"][];
-            /** @description Where the next page begins; null after the last. A viewer gets no page that begins at a send. */
+            /** @description Where the next page begins; null after the last. */
             next?: string | null;
+        };
+        /**
+         * @description The work that this application or an imported one has lost, for example by a restore. Direct calls are not listed,
+         *     since they leave no record in the caller.
+         */
+        CatgaLost: {
+            /**
+             * Format: int64
+             * @description The number of lost effects whose events this application had already copied.
+             */
+            copiedEffects: number;
+            /** @description Why `jobs` may be incomplete, such as a shard that is down. Empty if the list is complete. */
+            gaps: string[];
+            /** @description The sends, steps and compensations that only one side still has, from all restores of either side. */
+            jobs: components["schemas"]["CatgaLostJob"][];
+            /**
+             * @description The steps and compensations whose answers the imported application has lost since the last
+             *     `ImportHandle::resume`, up to 10,000. Prefer `jobs`.
+             */
+            steps: components["schemas"]["CatgaLostStep"][];
+            /**
+             * @description The steps that a callee has run for a saga which its restored caller still has, and which has not got that far
+             *     again. Such a step becomes one of `jobs` if the saga ends without it.
+             */
+            undecided: components["schemas"]["CatgaLostJob"][];
+        };
+        /**
+         * @description The side of a call that has lost a job.
+         * @enum {string}
+         */
+        CatgaLostBy: "caller" | "callee";
+        /** @description A send, a step or a compensation between two applications, which one of them has lost in a restore. */
+        CatgaLostJob: {
+            /** @description The time of that effect. */
+            at: string;
+            /** @description The application that has run the command. */
+            callee: string;
+            /** @description The shard that has the saga or has made the send; `None` for this application if it is no shard. */
+            caller?: string | null;
+            /** @description The command that was called. It is `None` for a step that the callee has lost, whose saga shows it. */
+            command?: string | null;
+            /** @description True for the compensation of that step. */
+            isCompensation: boolean;
+            /** @description The position after which the other side has lost its journal. It tells the jobs of two restores apart. */
+            lostAfter: string;
+            /** @description The side that no longer has the job. */
+            lostBy: components["schemas"]["CatgaLostBy"];
+            /** @description The effect of the job on the side that still has it. `history causes` shows what belongs to that effect. */
+            position: string;
+            saga?: components["schemas"]["CatgaSagaName"] | null;
+            /** @description The name of a send. */
+            send?: string | null;
+            /**
+             * Format: int64
+             * @description The index of the step within its run.
+             */
+            step?: number | null;
+        };
+        /** @description A step or a compensation that has run in another application, which no longer has its effect. */
+        CatgaLostStep: {
+            /** @description When the saga got the answer. */
+            at: string;
+            /** @description The command of the saga. */
+            command: string;
+            /** @description True if the step's compensation is lost, and false if the step itself is. */
+            isCompensation: boolean;
+            /** @description The key of the saga. */
+            key: string;
+            /** @description The caller to whom the key belongs. */
+            principal?: string | null;
+            /**
+             * Format: int64
+             * @description The index of the step within its run.
+             */
+            step: number;
         };
         /** @description One member of a cluster. */
         CatgaMember: {
@@ -579,7 +713,9 @@ export interface components {
         };
         /** @description Where a member serves HTTP. */
         CatgaMemberAddress: {
+            /** @description The address of its HTTP server, if it is known. */
             endpoint: string | null;
+            /** @description Its name. */
             name: string;
         };
         /**
@@ -599,11 +735,6 @@ export interface components {
          * @enum {string}
          */
         CatgaMissingReason: "silent" | "no-operator-routes" | "stopping" | "too-large" | "unreadable";
-        CatgaNamedSaga: {
-            command: string;
-            key: string;
-            principal: string | null;
-        };
         /** @description A pass that was just created. */
         CatgaNewPass: components["schemas"]["CatgaPass"] & {
             /** @description The secret, for the header `Catga-Pass`. No node can show it again. */
@@ -757,7 +888,10 @@ export interface components {
         };
         /** @description A pass, without its secret. */
         CatgaPass: {
-            /** Format: date-time */
+            /**
+             * Format: date-time
+             * @description When it stops working.
+             */
             expiresAt: string;
             /** @description Identifies the pass, and is no secret. */
             id: string;
@@ -765,11 +899,31 @@ export interface components {
             isLocal: boolean;
             /** @description The name under which its changes are logged. */
             name: string;
+            /** @description What its holder may do. */
             role: components["schemas"]["CatgaRole"];
         };
-        /** @description The passes that work at a node. */
+        /** @description A list that has no pages. */
         CatgaPassList: {
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaPass"][];
+        };
+        /** @description A schedule, a subscriber or the jobs of a command that an operator has paused. */
+        CatgaPause: {
+            /** @description The operator who has paused it; null for a viewer. */
+            by?: string | null;
+            /** @description `schedule`, `subscriber` or `send`. */
+            kind: string;
+            /** @description The name of the schedule, the subscriber or the command. */
+            name: string;
+            /** @description The note of that operator; null for a viewer. */
+            reason?: string | null;
+            /** @description When it was paused. */
+            since: string;
+        };
+        /** @description A list that has no pages. */
+        CatgaPauses: {
+            /** @description The items, in order. */
+            items: components["schemas"]["CatgaPause"][];
         };
         CatgaProfile: {
             /**
@@ -862,36 +1016,56 @@ export interface components {
          * @enum {string}
          */
         CatgaRole: "viewer" | "reader" | "operator";
-        /** @description The answer of a saga, or the result of a step. */
+        /** @description The answer of a saga or the result of a step, decoded without its type. */
         CatgaSagaAnswer: {
+            /** @description A reply or an event. */
             reply: unknown;
         } | {
+            /** @description A domain error. */
             rejection: unknown;
         } | {
+            /** @description The code and the message of a fault. */
             fault: string;
         };
-        /** @description Another application that runs a step. */
+        /** @description Another application that runs a step or a compensation. */
         CatgaSagaCallee: {
+            /** @description The name of the application. */
             application: string;
-            /** @description The position of the effect in its journal. */
+            /**
+             * @description The position of the command's effect in that application's journal. None until the application has answered
+             *     that the command has run.
+             */
             position?: string | null;
         };
         /** @description The sagas of a command that are blocked or failing with the same code. */
         CatgaSagaCodeCount: {
+            /** @description The code of the rejection or the fault. */
             code: string | null;
+            /** @description The name of the command. */
             command: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of sagas.
+             */
             count: number;
             /** @description `paused`, `stuck` or `failing`. */
             state: string;
         };
-        /** @enum {string} */
+        /**
+         * @description The state of the compensation of a step.
+         * @enum {string}
+         */
         CatgaSagaCompensationState: "recorded" | "due" | "done" | "skipped" | "not-needed" | "stuck";
         /** @description The number of sagas of one command in one state. */
         CatgaSagaCount: {
+            /** @description The name of the command. */
             command: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of sagas.
+             */
             count: number;
+            /** @description The state of the counted sagas. */
             state: components["schemas"]["CatgaSagaState"];
         };
         /** @description The open sagas as a viewer sees them. */
@@ -905,179 +1079,236 @@ export interface components {
         };
         /** @description The failed attempts at a step or at a compensation. */
         CatgaSagaFailures: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of failed attempts.
+             */
             count: number;
+            /** @description The error of the last failed attempt. Once the step has finished, the text has at most 256 bytes. */
             lastError: string;
-            /** @description When the attempt after the last failure was due, or is. */
+            /** @description The due time of the attempt after the last failure. It is in the future while the step waits for that retry. */
             retried?: string | null;
         };
         /** @description The sagas of one command that are blocked, or keep failing, for the same cause. */
         CatgaSagaGroup: {
-            /** @description The error without numbers, ids and quoted parts. */
+            /** @description The text of the error, without numbers, ids and quoted parts. */
             cause: string;
+            /** @description The code of the rejection or the fault. */
             code: string | null;
+            /** @description The name of the command. */
             command: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of sagas.
+             */
             count: number;
+            /** @description One saga of the group. */
             example: components["schemas"]["CatgaSagaSummary"];
-            /** @description The value for the parameter `cause`. */
+            /** @description Pass this as the filter's `cause` to select the sagas of this group. */
             id: string;
-            /** @description The value for the parameter `seen`: the moment at which the group was read. */
+            /**
+             * @description The moment at which the group was read. Pass it as the filter's `seen` when repairing the group, to leave out
+             *     sagas that have joined the group since.
+             */
             seen: string;
-            /** @description When the first of them was blocked. */
+            /** @description The earliest time at which a saga of the group was blocked. */
             since: string | null;
-            /** @description `paused`, `stuck` or `failing`. */
+            /** @description `paused`, `stuck`, or `failing` while a step is still retried. */
             state: string;
         };
-        /** @description The open sagas, counted and grouped by cause. */
+        /** @description The open sagas, counted by state and grouped by cause. */
         CatgaSagaGroups: {
-            /** @description False if each count is only a lower bound. */
+            /** @description False if the time ran out or groups are left out. Each count is then a lower bound. */
             complete: boolean;
+            /** @description The number of sagas for each command and state. */
             counts: components["schemas"]["CatgaSagaCount"][];
-            /** @description The 100 largest groups, blocked ones first. */
+            /** @description At most 100 groups. Paused and stuck sagas come before failing ones, and then larger groups before smaller ones. */
             groups: components["schemas"]["CatgaSagaGroup"][];
         };
-        /** @description A saga in a list. */
+        /** @description A saga that a search has found. */
         CatgaSagaItem: components["schemas"]["CatgaSagaSummary"] & {
-            /** @description The code of that rejection or fault. */
+            /** @description The code of the answer, if that is a rejection or a fault. */
             answerCode?: string | null;
-            /** @description What it waits for: `retry` or the kind of a step, and a name, such as `event order.paid`. */
+            /**
+             * @description What an open saga waits for. Each entry is the kind of a step or the word `retry`, followed by a name, as in
+             *     `event order.paid` or `retry charge`.
+             */
             awaits: string[];
+            /** @description When the saga ended. */
             ended?: string | null;
-            /** @description The field and the value that a search has matched. */
+            /** @description The field and the value that match the text of the filter. */
             matched?: string | null;
-            /** @description The answer of an ended saga: `reply`, `rejection` or `fault`. */
+            /** @description The kind of answer of an ended saga: `reply`, `rejection` or `fault`. */
             outcome?: string | null;
         };
-        /** @description What identifies a saga. */
+        /** @description The command, the key and the principal that identify a saga. */
         CatgaSagaName: {
+            /** @description The name of the saga's command. */
             command: string;
+            /** @description The key that the caller has given, or a generated one. */
             key: string;
             /** @description The caller to whom the key belongs. */
             principal: string | null;
         };
-        /** @description Open sagas by name, or ended ones newest first. */
+        /**
+         * @description A page of sagas. It is sorted by name, or newest first if the filter includes ended sagas. If more than 256 keys
+         *     begin with the key of such a filter, the sagas with exactly that key come first, on a page of their own.
+         */
         CatgaSagaPage: {
-            /** @description The time back to which it has read the history. */
+            /** @description The time back to which the search has read the history; none if it has read no event for this page. */
             backTo?: string | null;
-            /** @description False if the time of the search ran out before the page was full. */
+            /** @description False if the time ran out before the page was full. */
             complete: boolean;
             /**
              * Format: int64
-             * @description The number of sagas that this page has looked at.
+             * @description The number of sagas that the search has read for this page. Those that it could skip do not count.
              */
             examined: number;
+            /** @description At most 1,000 sagas. */
             items: components["schemas"]["CatgaSagaItem"][];
-            /** @description Where the next page begins; null after the last page. */
+            /** @description Where the next page begins; none after the last page. */
             next: string | null;
         };
         /** @description A request of an operator that has changed a run. */
         CatgaSagaRepair: {
             /** @description `retry`, `skip`, `accept`, `replace` or `settle`. */
             action: string;
+            /** @description When the repair was recorded. */
             at: string;
+            /** @description The operator's name, if it was given with `SagaHandle::by`. */
             operator: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The index of the repaired step; none for `retry`.
+             */
             step: number | null;
         };
-        /** @description A saga with the steps of its current run. */
+        /** @description A saga with the steps of its current run. It is the JSON of `SagaStatus`, which explains each field. */
         CatgaSagaRun: components["schemas"]["CatgaSagaSummary"] & {
             answer: components["schemas"]["CatgaSagaAnswer"] | null;
             answerCode?: string | null;
-            /** @description When its function ended. */
             answered?: string | null;
-            /**
-             * Format: int64
-             * @description The index of the step that blocks it, or whose compensation does.
-             */
+            /** Format: int64 */
             blockedStep?: number | null;
             ended: string | null;
-            /** @description True if retention has removed its input and its steps. */
-            forgotten?: boolean | null;
+            forgotten?: boolean;
             input: unknown;
             parent?: components["schemas"]["CatgaSagaName"] | null;
-            /** @description The effect that began the run. */
             position?: string | null;
             repairs: components["schemas"]["CatgaSagaRepair"][];
-            /**
-             * Format: int64
-             * @description How often it has called `again`.
-             */
+            /** Format: int64 */
             run: number;
             steps: components["schemas"]["CatgaSagaStep"][];
             stream: string;
         };
-        /** @enum {string} */
+        /**
+         * @description The state of a saga.
+         * @enum {string}
+         */
         CatgaSagaState: "running" | "waiting" | "paused" | "compensating" | "stuck" | "ended";
-        /** @description A step, and its compensation. */
+        /** @description A step of a saga. */
         CatgaSagaStep: {
+            /** @description When the function dropped the step, or ended without the step's result. */
             abandoned?: string | null;
             /**
              * Format: int64
-             * @description The failed attempts at the open step or at its due compensation, since the last repair.
+             * @description The number of failed attempts at the step while it is open, or at its compensation while that is due.
              */
             attempts: number;
+            /** @description When the step was planned. */
             began: string;
             callee?: components["schemas"]["CatgaSagaCallee"] | null;
             child?: components["schemas"]["CatgaSagaName"] | null;
+            /** @description The code of the result, if that is a rejection or a fault. */
             code?: string | null;
+            /** @description The name of the command that compensates the step. */
             compensation: string | null;
+            /** @description When the compensation became the next to run. */
             compensationBegan?: string | null;
             compensationCallee?: components["schemas"]["CatgaSagaCallee"] | null;
+            /** @description The code of the rejection or the fault at which the compensation is stuck. */
             compensationCode?: string | null;
+            /** @description When the compensation was done or skipped. */
             compensationEnded?: string | null;
             compensationFailures?: components["schemas"]["CatgaSagaFailures"] | null;
+            /** @description The input of the compensation. */
             compensationInput: unknown;
             compensationState: components["schemas"]["CatgaSagaCompensationState"] | null;
-            /** @description When it fires or times out. */
+            /** @description When a timer fires, or another step times out; none once the step has a result or is abandoned. */
             due: string | null;
+            /** @description When the step got its result. */
             ended: string | null;
             failures?: components["schemas"]["CatgaSagaFailures"] | null;
             /**
              * Format: int64
-             * @description The versions of its first and last event. Two steps overlap if these ranges do.
+             * @description The version, in the saga's stream, of the event that planned the step.
              */
             firstVersion: number;
-            /** @description Its command, if it is one and has at most 512 bytes. */
+            /** @description The input, if the step is a command whose payload has at most 512 bytes. */
             input: unknown;
+            /** @description `call`, `command`, `child`, `timer`, `event`, `compensation`, `keep` or `deadline`. */
             kind: components["schemas"]["CatgaSagaStepKind"];
+            /** @description The error of the last of these attempts, or else why the step blocks the saga. */
             lastError: string | null;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The version of the event that ended the step. Two steps overlap if their ranges of versions do.
+             */
             lastVersion?: number | null;
+            /** @description The name that the function has given to the step, or else the name of its command or event. */
             name: string;
-            /** @description The name of its command or event. */
+            /** @description The name of the command or event, even if the step has a name of its own. */
             operation: string;
-            /** @description The effect with its result, or else with its plan. */
+            /** @description The position of the effect that recorded the result, or else of the effect that planned the step. */
             position?: string | null;
             result: components["schemas"]["CatgaSagaAnswer"] | null;
+            /** @description The state of the step. */
             state: components["schemas"]["CatgaSagaStepState"];
-            /** @description The stream of the awaited event, the child, or the application that runs the command. */
+            /**
+             * @description Depending on `kind`: the stream of the awaited event, the child saga's command and key, or the other application
+             *     that runs the command.
+             */
             target: string | null;
-            /** @description True until another application has said whether it runs the step or its compensation. */
-            unsettled?: boolean | null;
+            /** @description True while another application has yet to say whether it has run the step or its compensation. */
+            unsettled?: boolean;
         };
         /** @enum {string} */
         CatgaSagaStepKind: "call" | "command" | "child" | "timer" | "event" | "compensation" | "keep" | "deadline";
-        /** @enum {string} */
+        /**
+         * @description The state of a step.
+         * @enum {string}
+         */
         CatgaSagaStepState: "open" | "done" | "rejected" | "faulted" | "abandoned";
-        /** @description The name and the state of a saga. */
-        CatgaSagaSummary: components["schemas"]["CatgaSagaName"] & {
-            /** @description Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply. */
+        /** @description A saga in a listing. */
+        CatgaSagaSummary: {
+            /** @description Which of `retry`, `skip`, `accept`, `replace` and `cancel` apply to the saga. */
             actions: string[];
+            /** @description When the current run began. */
             began: string;
-            /** @description Since when it is paused or stuck. */
+            /** @description Since when the saga has been paused or stuck; none also if its record lacks that time. */
             blocked?: string | null;
-            /** @description The `id` of its group. */
+            /** @description The id of the saga's group, if the saga is blocked or failing. */
             cause?: string | null;
-            /** @description The code of the rejection or the fault that blocks it, or with which a step keeps failing. */
+            /** @description The code of the rejection or the fault that blocks the saga, or with which a step keeps failing. */
             code?: string | null;
+            /** @description The name of the saga's command. */
+            command: string;
             failures?: components["schemas"]["CatgaSagaFailures"] | null;
-            /** @description Why it is paused or stuck, or that it is held after a restore. */
+            /** @description The key that the caller has given, or a generated one. */
+            key: string;
+            /** @description The caller to whom the key belongs. */
+            principal: string | null;
+            /**
+             * @description Why the saga is paused or stuck. For any other saga, it is set only if the saga waits for `resume` after a
+             *     restore.
+             */
             reason: string | null;
+            /** @description The state of the saga. */
             state: components["schemas"]["CatgaSagaState"];
             /**
              * Format: int64
-             * @description The value for the parameter `version` of a repair.
+             * @description The value for `SagaHandle::at_version`, and for the parameter `version` of a repair. It changes with each
+             *     event of the saga, and when another step blocks the saga.
              */
             version: number;
         };
@@ -1094,12 +1325,12 @@ export interface components {
             /** @description The next occurrence; null if this node does not have the schedule. */
             next: string | null;
         };
-        /** @description The schedules that a leader has recorded. */
+        /** @description A list that has no pages. */
         CatgaSchedules: {
-            /** @description In the order of their names. */
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaSchedule"][];
         };
-        /** @description A send that waits or is a dead letter. */
+        /** @description A job that waits or is a dead letter. */
         CatgaSend: {
             /**
              * Format: int64
@@ -1129,7 +1360,7 @@ export interface components {
              */
             version?: number;
         };
-        /** @description The sends of one command that are due and have not ended, also if they are paused. */
+        /** @description The jobs of one command that are due and have not ended, also if they are paused. */
         CatgaSendBacklog: {
             /**
              * Format: int64
@@ -1144,14 +1375,20 @@ export interface components {
              */
             count: number;
         };
-        /** @description How far a send is. */
+        /** @description How far a job is. */
         CatgaSendProgress: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The units of work that are done.
+             */
             done: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description All units of work.
+             */
             total: number;
         };
-        /** @description The rule and the next occurrence of a send that recurs. To discard the send ends its schedule. */
+        /** @description The rule and the next occurrence of a job that recurs. To discard the job ends its schedule. */
         CatgaSendSchedule: {
             /** @description Which missed occurrences run: `all`, `one` or `none`. */
             missed: string;
@@ -1160,11 +1397,11 @@ export interface components {
             /** @description Its calendar in words. */
             rule: string;
         };
-        /** @description A page of the sends that have not run. */
+        /** @description A page of a list. */
         CatgaSends: {
-            /** @description In the order of their names, or of their times with `byTime`. */
+            /** @description The items, in order. */
             items: components["schemas"]["CatgaSend"][];
-            /** @description Where the next page begins; null after the last. A viewer gets only the first page. */
+            /** @description Where the next page begins; null after the last. */
             next?: string | null;
         };
         /** @description The series of a cluster. They contain only numbers and the names that the program declares, so viewers get them too. */
@@ -1393,6 +1630,7 @@ export interface components {
             passId?: string | null;
             /** @description The first word of the operator commands. */
             program: string;
+            /** @description What the sender may do. */
             role: components["schemas"]["CatgaRole"];
             /** @description The setting `dashboard.trace_url`, in which `{trace}` stands for a trace id. */
             traceUrl: string | null;

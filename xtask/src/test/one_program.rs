@@ -148,7 +148,7 @@ mod tests {
         for name in ["catga-http", "crates/http", "crates/http/"] {
             assert_eq!(meaning(name), "crate catga-http");
         }
-        assert_eq!(meaning("core"), "crate catga-vocabulary");
+        assert_eq!(meaning("vocabulary"), "crate catga-vocabulary");
         assert_eq!(meaning("jobs"), "folder in sagas");
         assert_eq!(meaning("calls"), "folder in applications");
         let refusal = meaning("nodes");

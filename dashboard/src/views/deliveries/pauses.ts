@@ -1,10 +1,10 @@
 import type { Resource } from '../../lib';
+import type { Schemas } from '../../lib/view';
 
 export type Kind = 'schedule' | 'subscriber' | 'send';
 
 export interface PauseList {
-  /** A viewer gets neither `by` nor `reason`. */
-  items: { kind: Kind; name: string; since: string; by: string | null; reason: string | null }[];
+  items: (Schemas['CatgaPause'] & { kind: Kind })[];
 }
 
 export type Pauses = Resource<PauseList>;
