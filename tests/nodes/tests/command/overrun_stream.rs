@@ -70,3 +70,14 @@ fn a_stream_keeps_its_rate_under_a_multiple_of_its_capacity() {
         });
     }
 }
+
+#[test]
+fn a_burst_that_just_fits_into_the_deadline_commits_whole() {
+    run(1, async |host| {
+        let depot = Depot(host.clone());
+        let node = Catga::builder().host(host).service(|_| depot).start().await.expect("it starts");
+        // 9.6 s of work, and the deadline is 10 s.
+        let answers = join_all((0..480).map(async |_| node.send(Inspect {}).await)).await;
+        assert_eq!(answers.iter().filter(|answer| answer.is_err()).count(), 0);
+    });
+}

@@ -112,7 +112,7 @@ impl Admission {
         let message = format!(
             "`{name}` would wait too long behind {commands} commands, which need {wait_ms} ms; try again later"
         );
-        // The backlog ends with the deadlines of its commands at the latest.
+        // The estimate is far too high if few commands finish, and most of the backlog ends by this deadline.
         Fault::no_room(message).with_retry_after(wait.min(self.node.limits.deadline))
     }
 

@@ -107,7 +107,7 @@ impl StreamQueues {
 
     /// Waits for the permit of `stream`; `None` if the queue [stalls](STALL_TIMEOUT).
     ///
-    /// A command gives up its place after nine tenths of the time to its deadline `until`, and misses that deadline.
+    /// After nine tenths of the time to its deadline `until`, a command goes to the back of the queue.
     /// Otherwise each command of an overrun stream would get its turn just too late to finish, and none would commit.
     pub(crate) async fn wait(
         self: &Arc<Self>,
@@ -115,34 +115,25 @@ impl StreamQueues {
         node: &NodeContext,
         until: Duration,
     ) -> Option<StreamPermit> {
-        let (sender, mut receiver) = oneshot::channel();
-        let mut seen_passes = {
-            let mut by_stream = self.by_stream.lock();
-            let queue = by_stream.entry(stream.clone()).or_default();
-            if !queue.has_holder {
-                queue.has_holder = true;
-                return Some(self.permit(stream));
-            }
-            // Commands that have given up would otherwise pile up behind a slow holder.
-            while queue.waiting.front().is_some_and(oneshot::Sender::is_closed) {
-                queue.waiting.pop_front();
-            }
-            queue.waiting.push_back(sender);
-            queue.passed_on
-        };
+        let (mut receiver, mut seen_passes) = self.enter(stream);
+        if let Ok(permit) = receiver.try_recv() {
+            return Some(permit);
+        }
 
         let _wait = StreamWait::for_turn(node, self.subject, stream);
         let mut stalled_for = Duration::ZERO;
-        let gives_up_at = until - until.saturating_sub(node.host.now()) / 10;
+        let mut yields_at = until - until.saturating_sub(node.host.now()) / 10;
         loop {
-            let next_check = node.host.now().saturating_add(STALL_TIMEOUT).min(gives_up_at);
+            let next_check = node.host.now().saturating_add(STALL_TIMEOUT);
+            if yields_at < next_check {
+                if let Ok(received) = node.deadlines.by(yields_at, &mut receiver).await {
+                    return received.ok();
+                }
+                yields_at = Duration::MAX;
+                (receiver, _) = self.enter(stream);
+            }
             if let Ok(received) = node.deadlines.by(next_check, &mut receiver).await {
                 return received.ok();
-            }
-            if next_check == gives_up_at {
-                drop(receiver);
-                let too_late = until.saturating_add(STALL_TIMEOUT);
-                return node.deadlines.by(too_late, std::future::pending()).await.ok();
             }
 
             let mut by_stream = self.by_stream.lock();
@@ -170,6 +161,23 @@ impl StreamQueues {
                 }
             }
         }
+    }
+
+    /// Joins the queue of `stream` at its back. Returns where the permit arrives, and how often it was passed on.
+    fn enter(self: &Arc<Self>, stream: &StreamName) -> (oneshot::Receiver<StreamPermit>, u64) {
+        let (sender, receiver) = oneshot::channel();
+        let mut by_stream = self.by_stream.lock();
+        let queue = by_stream.entry(stream.clone()).or_default();
+        if std::mem::replace(&mut queue.has_holder, true) {
+            // Commands that have given up would otherwise pile up behind a slow holder.
+            while queue.waiting.front().is_some_and(oneshot::Sender::is_closed) {
+                queue.waiting.pop_front();
+            }
+            queue.waiting.push_back(sender);
+        } else {
+            sender.send(self.permit(stream)).expect("the receiver exists");
+        }
+        (receiver, queue.passed_on)
     }
 
     /// Takes the permit of `stream` without waiting; `None` if another command has it.
