@@ -161,7 +161,7 @@ mod tests {
         let empty = Config::loader().text("").variables([("", ""); 0]);
         let unset = empty.load().expect("valid");
         let defaults =
-            unset.settings().iter().filter_map(|it| Some((&it.path, it.value.as_ref()?)));
+            unset.settings().iter().filter_map(|entry| Some((&entry.path, entry.value.as_ref()?)));
         let defaults = defaults
             .filter(|(path, _)| path.starts_with("cluster.") || path.starts_with("storage."));
         let set = defaults.fold(empty, |all, (path, value)| all.set(path, value)).load();
