@@ -1,7 +1,15 @@
-//! A framework for commands, queries and events, with [read models](read_models), background [jobs] and [sagas]. A
-//! command with an idempotency key commits exactly once, together with its events and jobs, across retries and crashes.
+//! A framework for commands, queries and events, with [read models](read_models), background [jobs] and [sagas].
 //!
 //! The same program runs as a single process, as an embedded Raft cluster, or on NATS, PostgreSQL, Redis or MongoDB.
+//! With the default settings:
+//!
+//! - A command with an idempotency key commits **exactly once**, with its events and jobs, across retries and crashes.
+//!   So does each job, subscriber and step of a saga that takes a [`Tx`].
+//! - A deployment answers a command once it would survive a power failure, or it does not start.
+//! - A read at any node shows each acknowledged write. A transaction commits only if what it has read is unchanged.
+//! - A server does not listen beyond loopback until the program says who may call. No caller gets the answer of another,
+//!   and no tenant the data of another.
+//! - A release that would misread stored events or jobs does not start.
 //!
 //! ```
 //! use catga::prelude::*;
