@@ -1,6 +1,6 @@
 //! The macros of Catga. Programs use them through the crate `catga`.
 //!
-//! Each macro generates only impls that could be written by hand; its documentation ends with the generated
+//! Each macro generates only impls that could be written by hand; the tests in its module show the generated
 //! code. All errors of an item are reported at once, and the item itself is kept, so that one error does not
 //! cause others.
 //!
