@@ -30,6 +30,7 @@ pages! {
     TutorialSaga: "docs/tutorial/4-saga.md",
     TutorialSecondApplication: "docs/tutorial/6-second-application.md",
     ServicesAndEvents: "docs/guide/services-and-events.md",
+    Versions: "docs/guide/versions.md",
     Reading: "docs/guide/reading.md",
     ProjectionsAndSubscribers: "docs/guide/projections-and-subscribers.md",
     Resilience: "docs/guide/resilience.md",
