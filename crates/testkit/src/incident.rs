@@ -81,7 +81,9 @@ impl Given {
     /// # }
     /// ```
     ///
-    /// An incident has no keys. So its people count as erased, except those whose data its command has recorded.
+    /// An incident has no keys. So its people count as erased, except those whose data its command has recorded. The
+    /// hashes of a blind index differ, so check such events with `then_events`. The events get new positions, and the
+    /// caller has only the [grants](Self::grants) that the test sets. The result shows no conditions and no jobs.
     ///
     /// # Panics
     /// If the builder cannot start, and in an asynchronous test.
@@ -135,6 +137,9 @@ impl Given {
     }
 
     /// Replays the saga of the [incident](Self::incident) with the service that `make` returns. No step runs.
+    ///
+    /// So it does not reproduce a step that keeps failing, or a rejected compensation. It may take code that is not
+    /// deterministic for the change of a new release; `with_every_fault` finds such code.
     ///
     /// # Panics
     /// If the incident has no saga, if this release cannot decode it, and in an asynchronous test.

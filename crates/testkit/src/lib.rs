@@ -123,6 +123,17 @@
 //!
 //! [Machines of one network](VirtualHost::in_network) connect over a [`SimNetwork`](network::SimNetwork),
 //! whose paths can be slow, or cut in one direction. Their processes can be [paused](VirtualHost::pause).
+//!
+//! To run a cluster inside [`run`](run()):
+//!
+//! 1. Create a `SimNetwork`, and a machine for each node with [`VirtualHost::in_network`].
+//! 2. Give each builder its machine with `.host(…)`, and
+//!    `.cluster(Cluster::new("test", members).name("node1").data_dir("/data").trust_network())`. A member is a URL such
+//!    as `http://node1:5001`.
+//! 3. Await the starts together, since each initial member waits for the others.
+//!
+//! Each start counts as a new release, unless you call [`VirtualHost::set_build_id`]. For real processes, use `Servers`
+//! of `catga-fleet`.
 
 mod difference;
 mod value;

@@ -166,7 +166,8 @@ impl<S: Service, C: Command> SagaTest<S, C> {
     }
 
     /// Adds a run for each failure of each step and compensation, for a crash before and after each commit, and for a
-    /// cancel at each. `docs/reference/testkit.md` lists them.
+    /// cancel at each. A step fails twice, and until it is given up. An external step is also repeated, takes effect
+    /// without an answer, and arrives after its compensation.
     ///
     /// A failing step is given up when its `within` expires. Without `within`, its saga is cancelled after 10 minutes.
     /// Steps and compensations that run only after a fault get faults too, up to three in a run. The same applies in
