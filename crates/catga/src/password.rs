@@ -20,6 +20,12 @@ use crate::Private;
 /// unless its route sets a session cookie: such a route ignores idempotency keys.
 /// With a `Tx`, each call with a password is refused, unless the command replies `()` or has the option `public_reply`.
 ///
+/// A password travels as text through NATS and between applications, so use TLS there. An inbox leaves a message with a
+/// password at its source; if it becomes a dead letter, that may store its body.
+///
+/// A field of a command that is called directly can change from `String` or `Private<String>` to `Password` without a
+/// new version. The hashes of earlier commands stay in the journal. Pass only a hash to a saga, a job or an inbox.
+///
 /// ```
 /// use catga::Password;
 ///

@@ -4,6 +4,11 @@
 //!   commands that are called on this node.
 //! - The key **of the journal** is stored in a record, so backups have it too. `saga.id` uses it, and `tx.new_id()` in
 //!   subscribers. It is also the key with which commands that have `Private` fields are hashed.
+//!
+//! A forwarded command carries the key from which its ids derive, so nodes on NATS need TLS to their server.
+//!
+//! A journal records its secret at its first start with engine version 7, and a restore keeps it. A caller can compute
+//! the ids that a subscriber gets for an earlier event, and those of a saga that has begun without the secret.
 
 use std::sync::{Arc, OnceLock};
 

@@ -296,7 +296,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
-    /// Adds an edge layer, which runs once per call on the node that was called.
+    /// Adds an edge layer, which runs once per call on the node that was called. Jobs and saga steps skip it.
     pub fn edge<L: Layer>(mut self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
         self.note_layer::<L>();
         self.steps.push(Box::new(|assembly| assembly.has_edge_layers = true));
@@ -357,7 +357,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// A new index is refused while the journal has one of the same sort (unique or blind) that the node does not
     /// declare. The new index may be the old one under another name, and it would start out empty. So keep the
-    /// declaration of an index that the program no longer uses.
+    /// declaration of an index that the program no longer uses. Declare your indexes once you have two of a sort.
+    ///
+    /// If the values change their form, as from an address to its hash, they need a new index. Declare both, and fill
+    /// the new one before you rely on it. The node notices only another number of parts.
     ///
     /// ```
     /// # use catga::prelude::*;

@@ -6,7 +6,7 @@ use crate::{Answer, Context, Delivery, DomainError, Failure, Fault, Message, Sub
 ///
 /// An *edge layer* runs once per call, on the node that was called; its rejections are not recorded. A
 /// *handler layer* wraps each attempt of a handler and each delivery to a subscriber. The first layer is the
-/// outermost.
+/// outermost. A layer can read the message and the context, but change neither. No layer wraps projections or outboxes.
 ///
 /// ```
 /// # use catga_vocabulary::*;
