@@ -35,6 +35,16 @@ pub(crate) type OptionError = Box<dyn std::error::Error + Send + Sync>;
 ///   there already. The bucket stays in the path if the endpoint is `localhost` or an IP address, or if its name has a
 ///   dot, an underscore or a capital letter.
 ///
+/// A node needs `s3:ListBucket` on the bucket, and `s3:GetObject`, `s3:PutObject` and `s3:DeleteObject` below the
+/// prefix. A restore needs only the first two, and an archive also needs `s3:AbortMultipartUpload`. With a key in KMS,
+/// writes need `kms:GenerateDataKey`, and reads need `kms:Decrypt`. The store must list an object as soon as it is
+/// written.
+///
+/// With versioning, let a rule expire noncurrent versions. Otherwise removed backups stay, with the keys of erased
+/// people, as they do under Object Lock. A lock counts from the upload of a file, and new backups share old files, so
+/// extend the retention of current objects regularly. Catga reads only current versions: after an attack, make the good
+/// versions current again before you restore.
+///
 /// A restore survives an outage of about two minutes, and may wait over an hour for a server that hangs. The tests get
 /// the credentials of roles from a stub. Keys in KMS and the role of an ECS task have not been tried.
 ///

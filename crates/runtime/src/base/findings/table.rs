@@ -63,7 +63,7 @@ findings! {
     }
 
     NeedsOperator, "warning" {
-        /// [Scheduled backups](backup.md#when-backups-fail) fail or hang, or their directory has only backups of
+        /// [Scheduled backups](backup.md#scheduled-backups) fail or hang, or their directory has only backups of
         /// other journals.
         BackupsFailing = "backups-failing" (), Problem, "Scheduled backups fail on {node}";
         /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
