@@ -21,6 +21,18 @@
 //! - `PGTZ`, `PGDATESTYLE` and `PGGEQO` are not read, since all nodes must fold alike.
 //! - A node refuses GSSAPI, OAuth, services in LDAP, and keys that need `sslpassword`.
 //! - A revocation list must have version 2, and needs certificates of version 3.
+//!
+//! Each connection reads the password file and the certificates again, so they can be renewed without a restart. A node
+//! that detects a pooler prepares no named statements, so tables fold more slowly; `pgbouncer=true` forces that mode.
+//!
+//! The tests use PostgreSQL 15 and PgBouncer 1.18. They cover the connection strings of Neon, Supabase, RDS, Azure and
+//! Cloud SQL, but have not run against those services.
+//!
+//! # Logical replication
+//!
+//! The database may have a publication `for all tables`, as Debezium creates it: Catga sets `replica identity full` on
+//! its tables that lack a primary key. Such a publication includes the journal and the secret of the nodes, so exclude
+//! the schema `catga_APP` in its consumer.
 
 mod backend;
 mod error;

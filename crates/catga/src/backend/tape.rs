@@ -154,6 +154,9 @@ impl Servers {
     /// The leader trims when the log has reached about 100 MiB. With `checkpoint_in_database`, it trims only behind
     /// that checkpoint. Except in PostgreSQL, reads that are not `local` add to the log too: 100 reads a second add 1.6 GB a
     /// day to each replica in JetStream.
+    ///
+    /// A node with an empty data directory copies a running peer, or else the newest backup. If it logs `the log
+    /// continues no backup`, it needs a running peer or a restore.
     #[must_use]
     pub fn cut_log(mut self) -> Self {
         self.cuts_log = true;
