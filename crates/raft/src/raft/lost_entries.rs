@@ -2,6 +2,9 @@
 //!
 //! Raft assumes that this never happens. While the leader has the entries, it replicates them again. If a majority
 //! has lost committed entries, the nodes that know them as committed must stop.
+//!
+//! A node also makes this check before it takes a leader's snapshot. It cannot if that leader has purged over 32 later
+//! terms, or has itself got those entries in a snapshot.
 
 use catga_vocabulary::{Fault, FaultCode};
 use openraft::async_runtime::WatchReceiver;
