@@ -165,7 +165,8 @@ fn help_has_all_variables_of_the_operating_guides() {
     let words = guides.split(|char: char| !(char.is_ascii_uppercase() || char == '_'));
     let variables: Vec<_> = words.filter(|word| word.trim_matches('_').contains('_')).collect();
     assert!(variables.len() > 9, "{variables:?}");
-    for variable in variables {
+    // `catga pgo` sets `CATGA_PROGRAM` for a script. No node reads it.
+    for variable in variables.into_iter().filter(|it| *it != "CATGA_PROGRAM") {
         assert!(VARIABLES.contains(variable), "{variable}");
     }
 }
