@@ -40,7 +40,7 @@
 //! | show how far a job has come | [`Progress`] |
 //! | react to a job that was given up, or repair it | [`failures`](crate::failures), [`Sends`](crate::admin::Sends) |
 //!
-//! The guide is `docs/guide/sends-and-schedules.md`.
+//! The guide is `docs/guide/jobs.md`.
 
 pub use catga_runtime::{Progress, ProgressReporter, Schedule, SendState};
 pub use catga_vocabulary::{Calendar, Missed, ScheduleOptions, SendOptions};

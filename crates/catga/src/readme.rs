@@ -36,7 +36,7 @@ pages! {
     Resilience: "docs/guide/resilience.md",
     Retries: "docs/guide/retries.md",
     Sagas: "docs/guide/sagas.md",
-    SendsAndSchedules: "docs/guide/sends-and-schedules.md",
+    Jobs: "docs/guide/jobs.md",
     Leases: "docs/guide/leases.md",
     Bridges: "docs/guide/bridges.md",
     Http: "docs/guide/http.md",

@@ -36,6 +36,10 @@ use crate::{JobStatus, Route};
 ///
 /// With [`live`](Route::live), a client can follow the progress as server-sent events.
 ///
+/// A name belongs to its owner until the time of `keep_status` is over: a node with this route refuses another sender's
+/// job of that command and name. So put a `tx.new_id()` or the caller into the name. The layers for messages do not run
+/// for this route; use `needs` to demand a grant.
+///
 /// ```
 /// # use catga_http::{Routes, job_status};
 /// # fn routes<Export: catga_vocabulary::Command<Reply = String>>() -> Routes {

@@ -74,6 +74,8 @@ impl Progress {
     /// once a second, and after a minute at most every 10 s. Each attempt begins without progress.
     ///
     /// A task or a thread that the handler spawns needs a [`reporter`](Self::reporter).
+    ///
+    /// A handler on another shard or in another application cannot report: only its answer reaches the job's status.
     pub fn report(done: impl TryInto<u64>, total: impl TryInto<u64>) {
         Self::reporter().report(done, total);
     }

@@ -113,6 +113,11 @@ impl Schedule {
     ///
     /// `cron` has five fields, or six with the seconds first, and then an optional IANA time zone; the default is UTC.
     /// The node does not start if `cron` is invalid.
+    ///
+    /// A field may be a list, a range that may wrap (`22-2`), or have steps (`*/15`, `5/15`). The day may be `L`,
+    /// `L-2`, `15W` or `LW`, and the weekday `FRI#2` or `FRIL`. If both are restricted, matching either is enough.
+    /// `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` work too. A changed expression applies once a node that
+    /// has it leads, after the missed occurrences of the former one.
     pub fn new<C: Command>(
         name: impl Into<String>,
         cron: &str,

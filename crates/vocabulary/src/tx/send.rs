@@ -106,6 +106,10 @@ impl Tx {
     /// If the tenant has a schedule `name`, this changes it from now on. No occurrence runs again, and those that are
     /// due still run.
     ///
+    /// Those run with the new command and options. To give the schedule another type of command, call `unsend` first in
+    /// the same transaction. An ended schedule leaves no trace, so resume it with [`Calendar::since`]. The dead letter
+    /// of an occurrence is named `NAME@TIME`, and `unsend` does not remove it.
+    ///
     /// ```
     /// # use catga::prelude::*;
     /// # #[derive(Command, Serialize, Deserialize)]
@@ -128,6 +132,9 @@ impl Tx {
 
     /// Removes the job that is [named](SendOptions::named) `name` in the transaction's tenant, if it has not run.
     /// It also ends the [schedule](Self::schedule) of that name, with any occurrences that are due.
+    ///
+    /// The name is compared part by part, so `("remind", 7)` is not `"remind/7"`. A dead letter of that name is removed
+    /// too. A running attempt may still take effect, unless its handler takes a `Tx` of the same journal.
     ///
     /// ```
     /// # fn example(tx: &mut catga::Tx, order: u64) {
@@ -221,6 +228,9 @@ impl SendOptions<'_> {
     /// that saga has ended. The transaction fails if the key is empty or the limit is zero.
     ///
     /// To run one job of a command at a time, use a constant key: `.concurrency("all", 1)`.
+    ///
+    /// Even a limit of 1 guarantees no order, and direct calls do not count. A job for another application counts only
+    /// until its call ends. A leader that is cut off may still run jobs while the new leader starts others.
     pub fn concurrency(self, key: &(impl StreamKey + ?Sized), limit: usize) -> Self {
         let checked = match (checked_name(key), u32::try_from(limit).unwrap_or(u32::MAX)) {
             (Err(_), _) => {
@@ -233,7 +243,12 @@ impl SendOptions<'_> {
     }
 
     /// Limits the attempts, and sets the delays between them. By default a job is retried for a day. After its last
-    /// attempt it is a dead letter, unless it has an [`or_else`](Self::or_else). A rejection is never retried.
+    /// attempt it is a dead letter, unless it has an [`or_else`](Self::or_else). A rejection is retried only if it
+    /// is transient.
+    ///
+    /// The count and the delay go on after a restart, and the job keeps its policy in later releases. The policy also
+    /// applies to a handler in another application or shard. If that is unreachable in all attempts, the job is a dead
+    /// letter although its command may have run; a retry of the dead letter never runs it twice.
     pub fn retry(self, retry: Retry) -> Self {
         self.change_policy(|policy| policy.retry = Some(retry))
     }
@@ -295,6 +310,8 @@ impl SendOptions<'_> {
     ///
     /// A job to another application or shard is dropped on time before its first attempt, even while that callee is
     /// down. After the first attempt, it expires only once the callee has confirmed that the command has not run.
+    ///
+    /// A job with a [`key`](Self::key) for a saga on another shard does not expire after its first attempt.
     pub fn expires_after(self, time: Duration) -> Self {
         self.change_policy(|policy| policy.expires_after = Some(time))
     }

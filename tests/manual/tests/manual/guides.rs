@@ -478,8 +478,8 @@ mod sagas {
     }
 }
 
-mod sends_and_schedules {
-    program!("guide/sends-and-schedules.md");
+mod jobs {
+    program!("guide/jobs.md");
 
     contract! { Api: Issue, Pay, Remind }
 
@@ -513,7 +513,7 @@ mod sends_and_schedules {
 }
 
 mod schedule_for_each_subscription {
-    program!("guide/sends-and-schedules.md#a-schedule-for-each-subscription");
+    program!("guide/jobs.md#a-monthly-job-for-each-customer");
 
     contract! { Api: Subscribe, Renew, Cancel }
 
@@ -541,7 +541,7 @@ mod schedule_for_each_subscription {
 }
 
 mod status_of_a_send {
-    program!("guide/sends-and-schedules.md#the-status-of-a-send");
+    program!("guide/jobs.md#showing-a-jobs-progress");
 
     contract! { Api: OrderExport, Export, ExportLink }
 
