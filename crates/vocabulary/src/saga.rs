@@ -42,6 +42,9 @@ pub const CATEGORY: &str = "catga.saga";
 /// After a restart or a long wait, the function runs again over the recorded results. So it must decide only from its
 /// input, the results of steps, [`now`](Self::now) and [`id`](Self::id), and await nothing but steps.
 ///
+/// Layers wrap a call of the saga, but not a saga that a job, a schedule or a parent begins. The commands of its steps
+/// pass the handler layers. A caller gets the saga's rejection before its compensations have run.
+///
 /// # Example
 /// ```
 /// # use catga::prelude::*;
@@ -264,6 +267,10 @@ impl<F: Format> Saga<F> {
     /// backup can.
     ///
     /// On hashed shards, the id is a key of the saga's shard, unless that shard's journal was founded without such ids.
+    ///
+    /// Installations that share an external system need different salts if they are in memory, or are copies of one
+    /// backup. The journal does not record that setting. So keep it on all nodes, and make a backup after a change, or
+    /// a restored saga could begin again with other ids.
     ///
     /// ```
     /// # fn example(saga: &catga::Saga, line: u32) {

@@ -2,7 +2,7 @@
 //!
 //! The command line and the dashboard use the same methods as a program. For example, an operator groups the paused
 //! sagas by their error, reads the status of one saga, and then retries the whole group. The methods work on any node,
-//! since they read and write only the journal. `docs/operate/operating-sagas.md` is the guide for operators.
+//! since they read and write only the journal. `docs/operate/background-work.md` is the guide for operators.
 //!
 //! Begin with [`handle`], which has the two entry types: `Sagas` for all sagas, and `SagaHandle` for one.
 //!

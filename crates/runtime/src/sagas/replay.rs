@@ -5,7 +5,7 @@
 //!
 //! A release may have changed the function since the steps were recorded. So most of this module decides whether a
 //! request is a recorded step or a new one. A wrong decision could run a step twice, or give a step the result of
-//! another, so in doubt the saga pauses. `docs/reference/saga-rules.md` has the rules under "Changes of the function".
+//! another, so in doubt the saga pauses. `docs/guide/sagas.md` has the rules under "New releases".
 //!
 //! The words of this module:
 //! - A **request** is a step as the function asks for it. When a request is matched to a recorded step, it **claims**

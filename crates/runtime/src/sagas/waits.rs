@@ -2,7 +2,7 @@
 //!
 //! Suppose a saga waits for `Paid` in the stream of its order. The saga commits a record of that wait, and then
 //! searches the stream. If it finds no payment, it leaves its worker, and a later `Paid` wakes it. The search itself is
-//! part of the [`machine`](super::machine). `docs/reference/saga-rules.md` has the rules as a program sees them.
+//! part of the [`machine`](super::machine). `docs/guide/sagas.md` has the rules as a program sees them.
 //!
 //! Waking a saga:
 //!

@@ -72,6 +72,9 @@ impl<'s, T> Step<'s, T> {
 
     /// Matches the recorded result by `name` instead of the input, so that a later release may change the input. Names
     /// must be unique within a run.
+    ///
+    /// A release may name a step that had no name, if its input stays. After a command's `version` was raised, an
+    /// unnamed step is found only if its input had at most 512 bytes.
     pub fn named(self, name: &(impl StreamKey + ?Sized)) -> Self {
         self.change(|request| checked_name(name).map(|name| request.name = Some(name)))
     }
@@ -80,6 +83,9 @@ impl<'s, T> Step<'s, T> {
     ///
     /// For a call and a command without a `Tx`, it is recorded before the first attempt. It then also runs if the
     /// step did not succeed, so it must accept that there is nothing to compensate.
+    ///
+    /// The command cannot be a saga. Compensations run one at a time, and are retried like steps. That of a child also
+    /// runs if the child replied after it was abandoned or timed out.
     pub fn compensate<C: Command>(self, command: C) -> Self {
         self.change(|request| {
             let command =
@@ -113,6 +119,9 @@ impl<'s, T> Step<'s, T> {
 
     /// Lets the saga go on if this wait or child may miss an event, for example one that a dropped `join` has received.
     /// Without that, the saga pauses.
+    ///
+    /// The node finds a dropped event by an extra replay, and stops looking in a run once those replays have had 10,000
+    /// steps. It cannot see that a function ignores an event which it has got.
     pub fn may_miss_events(self) -> Self {
         self.change(|request| {
             request.may_miss_events = true;
@@ -129,6 +138,9 @@ impl<'s, T> Step<'s, T> {
 impl<T, E> Step<'_, Result<T, E>> {
     /// Ends the step with the fault `step-timed-out` if it has no result after `duration`, counted across all
     /// attempts. The time in which the step waits for its turn behind parallel steps does not count.
+    ///
+    /// It replaces `limits.attempt_timeout` and `limits.retry_period`. An attempt at a command with a `Tx` still ends
+    /// after `limits.deadline`.
     pub fn within(mut self, duration: Duration) -> Self {
         self.untyped.limit_time(duration);
         self

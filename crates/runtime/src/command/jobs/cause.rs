@@ -4,13 +4,14 @@
 //! saga must still get `Paid`. So it gets the events since its cause, `Placed`, and not only those since its own start.
 //!
 //! - A **chain** is a sequence of subscribers, jobs, calls and sagas, each of which leads to the next. All of them
-//!   pass on the first cause.
+//!   pass on the first cause. A spawned task stays in the chain only if it calls with the `Context::current()` of the
+//!   code that spawned it.
 //! - A **link** tells the later sagas of a chain to skip some events: those of one type in one stream, up to a version.
 //!   It is added when a subscriber in the chain handles such an event, or when a saga of the chain receives it.
 //! - A **round** begins when a chain repeats itself, as with a command that sends itself each month. A saga gets an
 //!   event from before its round only if no other saga of the chain has received that event.
 //!
-//! In this file, an event *counts* if the sagas of the chain may get it. `docs/reference/saga-rules.md` has the rules
+//! In this file, an event *counts* if the sagas of the chain may get it. `docs/guide/sagas.md` has the rules
 //! as a program sees them.
 
 use std::collections::BTreeMap;

@@ -10,7 +10,7 @@
 //! # Compensations
 //!
 //! Compensations run one at a time, from the last step to the first, once the run has its outcome (the function has
-//! ended, or the saga was cancelled). `docs/reference/saga-rules.md` lists which steps need one. A compensation has
+//! ended, or the saga was cancelled). `docs/guide/sagas.md` lists which steps need one. A compensation has
 //! these states:
 //!
 //! | state | when | next state |
