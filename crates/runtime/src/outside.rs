@@ -46,6 +46,10 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// While the breaker is open or a limit is reached, the node postpones the deliveries, jobs and saga steps that need
 /// the system. By default that uses up none of their attempts.
 ///
+/// That includes calls in the messages that such work awaits, but not in tasks that it spawns. A postponed job or step
+/// waits in the memory of its node, and still ends at its `expires_after` or `within`. Urgent jobs get their calls
+/// first, but leave at least each fifth call to the others.
+///
 /// ```
 /// use catga::prelude::*;
 ///

@@ -33,6 +33,8 @@ const CATEGORY: &str = "catga.failure";
 ///
 /// The events are stored as JSON in the stream `catga.failure/subscriber/NAME`, and are never forgotten.
 ///
+/// Tables, subscribers with `each = "node"` and the rejected messages of an inbox record none.
+///
 /// # Example
 /// ```
 /// use catga::failures::DeliveryFailed;
@@ -73,6 +75,9 @@ pub struct DeliveryFailed {
 ///
 /// A retry that fails again records no second event. The events are stored as JSON in the stream
 /// `catga.failure/send/COMMAND`, and are never forgotten.
+///
+/// Like [`DeliveryFailed`], it is recorded only while a subscriber or an outbox takes it, and never for work that a
+/// failure event has caused. Cancelled jobs and repeated compensations record none.
 ///
 /// # Example
 /// ```

@@ -34,6 +34,9 @@ use crate::scheduler::SIGNALLED;
 ///
 /// A task that blocks its thread can stop the renewal of all leases, so use `spawn_blocking` for such work.
 ///
+/// A single node on a data directory frees its leases when it restarts. After a restore, a lease that the backup shows
+/// as held passes on one lease time after `resume`. Each renewal is a small commit that stays in the history.
+///
 /// # Example
 /// ```
 /// # async fn print_labels(token: u64) {}

@@ -176,6 +176,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// A running task keeps its node alive, even if the program drops its own [`Node`]. Stop such a node with
     /// [`shutdown`](Node::shutdown).
     ///
+    /// The shutdown drops the task, so a task that stops its own node must spawn that call.
+    ///
     /// ```
     /// # use catga::prelude::*;
     /// # async fn poll(node: &Node, token: u64) -> Result<(), Fault> { Ok(()) }
