@@ -6,5 +6,5 @@ struct Run;
 #[doc = include_str!("../../../docs/reference/commands.md")]
 struct Commands;
 
-#[doc = include_str!("../../../docs/operate/operating-sagas.md")]
-struct OperatingSagas;
+#[doc = include_str!("../../../docs/operate/background-work.md")]
+struct BackgroundWork;

@@ -44,6 +44,9 @@ const TEXT_CHARS_MAX: usize = 500;
 /// The metrics and the dashboard show how much paused work waits, except for the inbox of a broker. A paused schedule
 /// still shows its next future occurrence.
 ///
+/// `limits.retry_period` restarts when the work is resumed. An outbox, or a subscriber with `concurrency`, may then
+/// repeat some events. A subscriber is also paused while its `past_name` is.
+///
 /// # Example
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {

@@ -52,9 +52,9 @@ findings! {
         /// Callers [get server errors](dashboard.md#routes-that-fail). `catga performance slow` has the last one.
         RequestsFailing = "requests-failing" (pub route, pub error, pub release), Problem,
             "{route} fails with {error} on {node}";
-        /// Sagas are [paused](operating-sagas.md#health).
+        /// Sagas are [paused](background-work.md#finding-what-needs-you).
         SagasPaused = "sagas-paused" (), Problem, "Sagas are paused";
-        /// Sagas are [stuck](operating-sagas.md#health).
+        /// Sagas are [stuck](background-work.md#finding-what-needs-you).
         SagasStuck = "sagas-stuck" (), Problem, "Sagas are stuck";
         /// The subscriber is [paused](../reference/subscriber-rules.md#findings).
         SubscriberPaused = "subscriber-paused" (pub subscriber), Problem, "The subscriber {subscriber} is paused";
@@ -69,9 +69,9 @@ findings! {
         /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
         /// an operator makes a backup.
         BackupsUnusable = "backups-unusable" (), Problem, "No backups can be made on {node}";
-        /// Its [circuit breaker](../reference/outside-calls.md#monitoring) is open.
+        /// Its [circuit breaker](../guide/resilience.md#the-circuit-breaker) is open.
         BreakerOpen = "breaker-open" (pub system), Problem, "Calls of {system} are refused on {node}";
-        /// Its [queue of calls](../reference/outside-calls.md#monitoring) is nearly full.
+        /// Its [queue of calls](../guide/resilience.md#the-circuit-breaker) is nearly full.
         CallsWaiting = "calls-waiting" (pub system), Problem, "Calls of {system} wait on {node}";
         /// The node's certificate for its peers expires soon.
         CertificateExpiring = "certificate-expiring" (), Problem, "A certificate expires soon on {node}";
@@ -86,11 +86,11 @@ findings! {
         /// This node [cannot write the cursor](../reference/subscriber-rules.md#cursors) of a subscriber with `each =
         /// "node"` to its disk.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Problem, "{node} cannot write the cursor of {subscriber}";
-        /// The subscriber has [dead letters](dead-letters.md).
+        /// The subscriber has [dead letters](background-work.md#dead-letters).
         DeadLetters = "dead-letters" (pub subscriber), Problem, "The subscriber {subscriber} has dead letters";
         /// An [event keeps failing](../guide/projections-and-subscribers.md#events-that-fail).
         DeliveryFailing = "delivery-failing" (pub subscriber), Problem, "Deliveries to {subscriber} keep failing";
-        /// Timers fire late, since no leader has recorded a [downtime](../reference/schedule-rules.md#downtimes).
+        /// Timers fire late, since no leader has recorded a [downtime](../guide/jobs.md#clocks).
         DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
         /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
         EventSchemaHeld = "event-schema-held" (), Problem, "A changed event waits for the upgrade";
@@ -112,32 +112,33 @@ findings! {
         ImportSeveralJournals = "import-several-journals" (pub application), Day, "{application} has several journals";
         /// The node was started with [`CATGA_HOLD_JOBS`](#a-job-that-ends-the-process).
         JobsHeld = "jobs-held" (), Process, "Background work is held on {node}";
-        /// A holder of [leases](../reference/lease-rules.md#when-a-lease-passes-on) has a `limits.lease_time` of more
+        /// A holder of [leases](../guide/leases.md#when-a-lease-passes-on) has a `limits.lease_time` of more
         /// than ten minutes.
         LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
         /// The process has 80 % of the [memory](monitor.md#memory) of its container or machine.
         MemoryLow = "memory-low" (), Problem, "Memory is low on {node}";
         /// A table or queue has reached 80 % of its [limit](../reference/limits.md).
         NearlyFull = "nearly-full" (pub what), Problem, "The limit of {what} is nearly reached on {node}";
-        /// This build [cannot run](operating-sagas.md#health) some open sagas or jobs.
+        /// This build [cannot run](background-work.md#finding-what-needs-you) some open sagas or jobs.
         RehearsalFailed = "rehearsal-failed" (), Problem, "The build of {node} cannot run some open sagas or jobs";
-        /// The journal or its database has gone back, and its background work is [held](operating-sagas.md#health).
+        /// The journal or its database has gone back, and its background work is
+        /// [held](background-work.md#finding-what-needs-you).
         RestoredJobsHeld = "restored-jobs-held" (), Problem, "Background work is held until an operator resumes it";
         /// No running node has this [saga](backends.md#balanced-execution).
         SagaMissing = "saga-missing" (), Problem, "No node has the code of a saga";
-        /// An [occurrence](../reference/schedule-rules.md#occurrences) is overdue.
+        /// An [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) is overdue.
         ScheduleOverdue = "schedule-overdue" (schedule), Problem, "The schedule {schedule} is overdue";
-        /// The saga of its last [occurrence](../reference/schedule-rules.md#occurrences) has not succeeded.
+        /// The saga of its last [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) has not succeeded.
         ScheduleRejected = "schedule-rejected" (schedule), Problem, "The last occurrence of a schedule has failed";
-        /// The journal has [schedules](operating-sagas.md#health) that the leader lacks.
+        /// The journal has [schedules](background-work.md#finding-what-needs-you) that the leader lacks.
         SchedulesUnknown = "schedules-unknown" (), Problem, "The leader lacks some schedules";
-        /// [Jobs](operating-sagas.md#health) are dead letters.
+        /// [Jobs](background-work.md#finding-what-needs-you) are dead letters.
         SendsDead = "sends-dead" (), Problem, "Jobs are dead letters";
-        /// [Jobs](operating-sagas.md#health) keep failing.
+        /// [Jobs](background-work.md#finding-what-needs-you) keep failing.
         SendsFailing = "sends-failing" (), Problem, "Jobs keep failing";
         /// A saga that a job or an inbox began has ended with a fault, as forbidden, or at its deadline. The log names each one.
         SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
-        /// [Steps of sagas](operating-sagas.md#health) keep failing.
+        /// [Steps of sagas](background-work.md#finding-what-needs-you) keep failing.
         StepsFailing = "steps-failing" (), Problem, "Steps of sagas keep failing";
         /// [Hand it over or remove it](../guide/projections-and-subscribers.md#renaming-or-removing-a-subscriber).
         SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Problem, "A subscriber has no owner";
@@ -158,7 +159,7 @@ findings! {
         /// This follower has had a schedule, a subscriber, an outbox or an inbox for 2 minutes, and the leader has not
         /// started it.
         WorkNotStarted = "work-not-started" (pub kind, pub name), Problem, "The leader has not started work of {node}";
-        /// An operator has [paused](pauses.md) this work. Resume it.
+        /// An operator has [paused](background-work.md#pausing-work) this work. Resume it.
         WorkPaused = "work-paused" (pub kind, pub name), Problem, "An operator has paused the {kind} {name}";
         /// [Background work](#background-work) does not advance.
         WorkStalled = "work-stalled" (pub kind, pub name), Problem, "The {kind} {name} does not advance on {node}";
@@ -184,10 +185,10 @@ findings! {
         CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Problem, "The projection {projection} is large";
-        /// [Sagas](operating-sagas.md#health) are past half of the limits of a run.
+        /// [Sagas](background-work.md#finding-what-needs-you) are past half of the limits of a run.
         SagasLarge = "sagas-large" (), Problem, "Sagas approach the limits of a run";
-        /// The command of an [occurrence](../reference/schedule-rules.md#occurrences) could not be made: that crashes the
-        /// process, or a former release has skipped the occurrence.
+        /// The command of an [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) could not be made:
+        /// that crashes the process, or a former release has skipped the occurrence.
         ScheduleSkipped = "schedule-skipped" (schedule), Problem, "A schedule has skipped an occurrence";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.
