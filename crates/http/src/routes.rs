@@ -141,6 +141,12 @@ impl Routes {
     ///
     /// The message needs `ToSchema`. So do your own types in [its reply](ReplySchema).
     ///
+    /// Schemas are named after their Rust types. If two types share a name, that of the first route keeps it, unless
+    /// one has `#[schema(as = …)]`. Constraints such as `#[schema(minimum = 1)]` are published, but not enforced.
+    ///
+    /// An empty parameter, as of a blank form field, is absent for an `Option`, and for a number or a flag with a
+    /// default. A checkbox needs `value="true"`.
+    ///
     /// A schema describes what serde reads. Where `ToSchema` is incomplete or differs from serde, the server asks the
     /// type's `Deserialize` at its start. These cases remain:
     ///
@@ -164,6 +170,10 @@ impl Routes {
     /// Serves the events of the streams of `A`: as pages of JSON, or live to a client that accepts
     /// `text/event-stream`. The parameters of the path are the parts of the stream's key, in order. Any other path
     /// is an error at the start.
+    ///
+    /// Each event has the fields `id`, `version`, `name`, `at` and `data`, which is the event in its current shape.
+    /// After a restore, a stream with an earlier `Last-Event-ID` begins anew with `event: reset`, and a page with such
+    /// an `after` gets 422.
     ///
     /// Every client may read every stream, and no layer of the node sees that. So this is an error on a server with
     /// [callers](Self::callers) or a [principal](Self::principal), and on a node with layers. Use
@@ -277,6 +287,9 @@ impl Routes {
     ///
     /// The routes require the [admin token](crate::Server::admin), like the other ones that read the history.
     ///
+    /// If the program has its own `/events` or `/streams/…`, they are below `/cluster/history/`. Encode a key or a tag
+    /// once for the URL: `/streams/note/a%2Fb` finds the key `a/b`.
+    ///
     /// ```
     /// # use catga_vocabulary::{Aggregate, Query};
     /// # use catga_http::Routes;
@@ -355,6 +368,10 @@ impl Routes {
 
     /// Puts a layer of tower around all routes, whether they are added before or after it. The last layer is the
     /// outermost. Layers run before authentication. Probes, `/health` and peers are outside of them.
+    ///
+    /// A layer may authenticate. So the response to a request with `Cookie`, `Authorization` or `X-API-Key` has
+    /// `Cache-Control: private`, unless you set `public` or `s-maxage`. For a credential in another header, add
+    /// [`principal`](Self::principal).
     ///
     /// If the layers refuse a request without a credential, only operators see the reasons of `/health`. To find that
     /// out, an unhealthy server without callers sends such a request through them for each route. It has

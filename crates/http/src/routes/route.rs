@@ -100,6 +100,15 @@ impl<M: Query> Route<M> {
     /// changes. With `If-None-Match` and `Prefer: wait` the response waits for a change.
     ///
     /// The query runs again after each recorded effect, at most ten times in a second.
+    ///
+    /// A slow client gets the newest reply, not each one. A long poll gets 304 if nothing changes in its time. A node
+    /// with shards or imports does not see their commits, so it also runs the query once a second. If a tenant's query
+    /// reads the data of other tenants, it may show their changes 5 s late.
+    ///
+    /// A stream ends with `retry: 100` when the server drains or the credential has ended, and with `event: problem`
+    /// when the query fails. A browser stops reconnecting after any status but 200, so it gets that event in place of
+    /// 429, 503 or 504. Over HTTP/1.1 it opens only six connections to a host, so a page with more streams needs
+    /// HTTPS.
     pub fn live(mut self) -> Self {
         self.options.is_live = true;
         self

@@ -21,6 +21,9 @@ impl Routes {
     /// It has the operator routes and the dashboard if `ADMIN_TOKEN` or `http.admin_token` is set. It handles no
     /// signals, so call [`Node::shutdown`] after your server has stopped.
     ///
+    /// It does not read the file `admin-token`, and operator commands take the router's prefix in `--at`. Without
+    /// callers or a layer, any client can use its routes, `/metrics`, `/cluster/status` and OpenAPI.
+    ///
     /// - The location that you give to [`created`](crate::Route::created) needs the prefix below which you nest the
     ///   router.
     /// - If a route has path parameters, those of the outer router fill fields of its message too.

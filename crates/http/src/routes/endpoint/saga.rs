@@ -2,6 +2,9 @@
 //! authorize access to the answer.
 //!
 //! All guests share their keys, so the `Location` of a guest also has the token of its saga.
+//!
+//! A `GET` there never begins a saga. `Prefer: wait` makes it wait, except after `saga.again` or a release that adds a
+//! field to the command.
 
 use std::sync::Arc;
 
