@@ -47,7 +47,7 @@ pages! {
     Microservices: "docs/guide/microservices.md",
     Shards: "docs/guide/shards.md",
     Testing: "docs/guide/testing.md",
-    Callers: "docs/guide/callers.md",
+    Authentication: "docs/guide/authentication.md",
     Serverless: "docs/operate/serverless.md",
     RecipePasswords: "docs/recipes/passwords.md",
     RecipeUniqueValue: "docs/recipes/unique-value.md",
@@ -55,7 +55,7 @@ pages! {
     RecipeWebhook: "docs/recipes/webhook.md",
     RecipeReports: "docs/recipes/reports.md",
     RecipeOrderHistory: "docs/recipes/order-history.md",
-    RecipeTenants: "docs/recipes/tenants.md",
+    Tenants: "docs/guide/tenants.md",
     RecipeFindAPerson: "docs/recipes/find-a-person.md",
     RecipeGrowToShards: "docs/recipes/grow-to-shards.md",
 }

@@ -28,6 +28,8 @@ use crate::{Letter, LetterKind, Listing, Node};
 ///
 /// It works on any node. Of tables, it knows those that this node has.
 ///
+/// It covers all tenants, also in the call of one. So never pass what it returns to a tenant's user.
+///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
 /// let refused = node.letters().with_source("mail").with_cause("refused");

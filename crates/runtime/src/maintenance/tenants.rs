@@ -67,6 +67,8 @@ pub struct TenantStreams<'n> {
 impl<'n> Tenants<'n> {
     /// Makes `tenant` the owner of the aggregate `key`, which has none. This cannot be undone.
     ///
+    /// Subscribers and importers then get the former events of the stream with that tenant.
+    ///
     /// # Errors
     /// `not-found` if the stream does not exist, `wrong-state` if another tenant owns it, and `invalid-message` if
     /// tenants share the aggregate.

@@ -40,8 +40,8 @@ mod bridges {
     }
 }
 
-mod callers {
-    program!("guide/callers.md");
+mod authentication {
+    program!("guide/authentication.md");
 
     contract! { Api: PlaceOrder, ListOrders }
 
@@ -167,6 +167,79 @@ mod modules {
                     assert_eq!(node.ask(GetStock { sku: "tea".into() }).await, Ok(0));
                 }
             });
+    }
+}
+
+mod tenants {
+    use catga::axum::http::Request;
+    use catga::axum::http::request::{Builder, Parts};
+    use catga::http::{AuthenticationError, Principal};
+
+    program!("guide/tenants.md");
+
+    contract! { Api: SignUp, Issue, Pay, ListDue, Report, Close, Discard }
+
+    /// Believes a header, in place of the API keys of the page.
+    async fn log_in(request: &Parts) -> Result<Option<Principal>, AuthenticationError> {
+        let caller = request.headers.get("x-test-caller").and_then(|value| value.to_str().ok());
+        Ok(caller.map(|caller| match caller {
+            "bank" => Principal::new("bank").with_grants(["payments:confirm"]),
+            tenant => Principal::new("clerk").with_tenant(tenant),
+        }))
+    }
+
+    fn keys(shards: Shards) -> Shards {
+        shards
+            .key(|cmd: &SignUp| cmd.email.clone())
+            .key(|cmd: &Issue| cmd.tenant.clone())
+            .key(|cmd: &Pay| cmd.company.clone())
+            .key(|query: &ListDue| query.tenant.clone())
+            .key(|cmd: &Report| cmd.tenant.clone())
+            .key(|cmd: &Close| cmd.tenant.clone())
+            .key(|cmd: &Discard| cmd.tenant.clone())
+            .streams::<Company>()
+    }
+
+    #[test]
+    fn each_tenant_has_its_own_invoices_until_it_is_deleted() {
+        let builder = |_: &Shard| page!("builder-1").personal_data(shared_root_keys());
+        let declarations = declarations!(
+            .aggregate::<Invoice>(Sharded::ByFirstPart).list(Invoice::TENANT_AND_NUMBER)
+            .list(Company::TENANT).local::<ReportAll>()
+        );
+        Program::new::<Api>(PROGRAM, builder).keys(keys).needs(declarations).check(async |app| {
+            let call = async |request: Builder, json: &str| {
+                let router = routes(log_in).into_router(app.node().clone()).unwrap();
+                let (status, body) = respond(router, request, json).await;
+                assert!(status < 300, "{status}: {body}");
+                body
+            };
+            let mut tenants = Vec::new();
+            for company in 1..7 {
+                let json = format!(r#"{{"email":"c{company}@example.com"}}"#);
+                let tenant = call(Request::post("/companies"), &json).await.replace('"', "");
+                // Each tenant uses the same keys and numbers, and retries its first invoice.
+                for number in [1, 2, 1] {
+                    let request = Request::post("/invoices").header("idempotency-key", number);
+                    let json = format!(r#"{{"number":{number},"cents":{company}}}"#);
+                    call(request.header("x-test-caller", &tenant), &json).await;
+                }
+                let json = format!(r#"{{"company":"{tenant}","number":1}}"#);
+                call(Request::post("/payments").header("x-test-caller", "bank"), &json).await;
+                tenants.push(tenant);
+            }
+
+            for node in app.nodes() {
+                delete_tenant(node, &tenants[0]).await.unwrap();
+            }
+            for (company, tenant) in (1..).zip(&tenants) {
+                let due = call(Request::get("/invoices").header("x-test-caller", tenant), "").await;
+                assert_eq!(due, if company == 1 { "[]".into() } else { format!("[0,{company}]") });
+            }
+            app.pass_seconds(10 * 60).await;
+            let reports = tenants[1..].iter().map(|tenant| format!("invoices of {tenant}: 2"));
+            assert_eq!(printed("invoices of"), sorted(reports));
+        });
     }
 }
 

@@ -181,7 +181,7 @@ findings! {
     NeedsProgrammer, "warning" {
         /// A check of `node.register_check` has a bug.
         CheckPanicked = "check-panicked" (), Problem, "A health check has panicked on {node}";
-        /// A layer has rotated a cookie at the [recheck of a stream](../reference/http.md#streams-behind-layers).
+        /// A layer has rotated a cookie at the [recheck of a stream](../guide/authentication.md#your-own-authentication).
         CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Problem, "The projection {projection} is large";

@@ -1,4 +1,7 @@
 //! Decides whether a token is from the issuer, which may have several spellings and many tenants.
+//!
+//! For Microsoft Entra, an issuer that ends with `/common/v2.0` means the same as one with `{tenantid}`, and
+//! `/organizations/v2.0` leaves out personal accounts.
 
 use serde_json::Value;
 
