@@ -35,6 +35,10 @@ const OF_INDEX: &str = "catga.index.";
 /// An HTTP response has the decrypted value, and `null` for a person who was erased. In a type with `ToSchema` the
 /// field needs `#[schema(value_type = Option<T>)]`.
 ///
+/// A value from outside could be the data of another person, so routes, exports and inboxes refuse it, and so does
+/// deserializing it yourself. Read your own stored values with `catga::MessagePack::decode` or `catga::Json::decode`,
+/// and never give those the bytes of a caller.
+///
 /// Encryption does not hide the id of the person, the length of the data, or whether two values of one person are
 /// equal.
 pub struct Personal<T, F> {

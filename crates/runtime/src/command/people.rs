@@ -76,6 +76,9 @@ impl People {
     ///
     /// Erasing a person twice has no further effect. On a shard, it erases the person on all shards.
     ///
+    /// Ids with the same text are one person: `("customer", 17)` is `customer/17`, where a part has `%2F` for `/` and
+    /// `%25` for `%`. Recorded data keeps its id, so after a change of ids, erase both the former id and the new one.
+    ///
     /// # Errors
     /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person, or if the call has no tenant
     /// and a tenant has such a person. [`WrongState`](FaultCode::WrongState) if tenants share the person since an

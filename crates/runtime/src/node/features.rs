@@ -361,6 +361,10 @@ impl Node {
     /// A server with a backup directory calls this. Call it after each start if the program makes its backups itself.
     /// If an erasure cannot be noted, the health has the finding `work-failing`. But if `dir` has contained no backup
     /// since the node started, that failure is only logged as a warning.
+    ///
+    /// The node also repeats the erasures that the lists have and its journal lacks, at each start and after `resume`.
+    /// If services share `dir`, each repeats only those of its own journal, and of journals that restores connect with
+    /// it.
     pub fn list_erasures_in(&self, dir: impl AsRef<Path>) {
         self.list_erasures_beside(Backups::new(dir.as_ref()));
     }
