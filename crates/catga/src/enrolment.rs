@@ -16,6 +16,9 @@
 //! nodes, and the log decides between two nodes with the same token. The secret part of a token is in no
 //! journal, no backup and no log.
 //!
+//! The key of the CA is needed only while nodes join. While nodes trust two CAs, create a token with only the signing
+//! one, and add the other to the new node's `ca.pem` by hand.
+//!
 //! ```no_run
 //! use catga::enrolment::Enrolment;
 //! use catga::prelude::*;

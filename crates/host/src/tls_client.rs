@@ -61,6 +61,9 @@ impl TlsClient {
     }
 
     /// Trusts only the certificates in `file`. Each is a CA, or the very certificate of a server, which is then pinned.
+    ///
+    /// The file is PEM or DER. A pinned certificate must still name the server and be within its dates; without a
+    /// `subjectAltName`, its common name counts. Keys are RSA, P-256, P-384 or Ed25519.
     pub fn ca(self, file: Option<&Path>) -> Self {
         Self { ca: file.map(Path::to_owned), ..self }
     }

@@ -151,10 +151,13 @@ fn the_image_has_the_compiler_of_the_workspace_and_the_user_of_the_pods() {
 
 #[test]
 fn help_has_all_variables_of_the_operating_guides() {
+    // The last section has standard variables, such as `HTTPS_PROXY`, which are not the launcher's.
+    let security = include_str!("../../../docs/operate/security.md");
+    let (security, _) = security.split_once("## TLS and proxies of clients").expect("the section");
     let guides = [
         include_str!("../../../docs/operate/run.md"),
         include_str!("../../../docs/operate/members.md"),
-        include_str!("../../../docs/operate/security.md"),
+        security,
         include_str!("../../../docs/operate/upgrade.md"),
         include_str!("../../../docs/operate/backup.md"),
         include_str!("../../../docs/operate/monitor.md"),
