@@ -20,7 +20,7 @@
 //! - [`reader`] reads pages and counts for [`states`](super::states).
 //! - [`walk_start`] lets a cursor name the end of a range of times at which its pages begin.
 //!
-//! `docs/reference/index-rules.md` has the rules that users rely on.
+//! The guide for users is `docs/guide/reading.md`.
 
 mod batch;
 mod definition;

@@ -70,6 +70,9 @@ use crate::command::read_models::note_stream;
 /// The indexes store a state only if it is read back unchanged, and has at most 16 MiB. Derive `Debug` for it, by which
 /// the node checks that; it also uses `PartialEq` if there is one. For any other state, the node logs one warning, and
 /// folds the whole stream for each change and each list that has the state. The results stay right, but are slower.
+///
+/// In the files of the indexes, personal fields stay encrypted. The plain fields of former and ended states stay
+/// readable until the node merges the files. To remove them at once, stop the node and delete `views/indexes`.
 pub struct States<A> {
     source: StateSource,
     aggregate: PhantomData<fn() -> A>,

@@ -52,6 +52,7 @@ const SEARCH_WORDS_MAX: usize = 256;
 ///
 /// # Order
 /// - Texts are ordered by their bytes in UTF-8, so `Z` is before `a`. To ignore case, index the text in lower case.
+/// - Texts that share their first 256 bytes are in the order of their hashes. `is` finds a text of any length.
 /// - Integers, times, `Uuid` and `bool` ascend, with `false` first.
 /// - Floats ascend. Both zeros are equal, and NaN is last. Select an `f32` by an `f32`, such as `4.7_f32`.
 /// - Tuples and types with `#[derive(IndexKey)]` have the order of a derived `Ord`.
@@ -190,6 +191,9 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     /// | `None` | anything: the list stays as it is |
     ///
     /// For an index of tuples, the values are those of the first part.
+    ///
+    /// A filter is fastest by whole values, in a list of [`all`](super::States::all). Each entry costs many times more
+    /// if the filter is a range, or a part of a tuple.
     pub fn filter<Part, Rest: 'static, F: IndexFilter<Kind = Part>>(
         mut self,
         index: Index<A, (Part, Rest)>,
