@@ -5,7 +5,7 @@
 //! - [`search`]: finds the first event that matters to a view or a subscriber, such as one that it has not read yet.
 //!
 //! Of these, only an event import writes to the journal. This file itself defines which read errors are temporary.
-//! `docs/reference/history-rules.md` has the rules that programs can rely on.
+//! The guide for users is `docs/guide/history.md`.
 
 pub(crate) mod event_lines;
 pub(crate) mod events;

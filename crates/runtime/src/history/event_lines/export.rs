@@ -16,6 +16,9 @@ use crate::{Events, HistoryCursor, Node};
 
 /// An export as JSON lines, from [`Node::export_events`]. It has all portable events that were acknowledged before its
 /// first page was read.
+///
+/// To include the claims of unique values, declare `.portable_events::<catga::UniqueValue>()`. The hashes of a blind
+/// index match nothing in another journal.
 #[derive(Debug)]
 #[must_use = "nothing is exported before `next`"]
 pub struct EventExport {

@@ -28,6 +28,23 @@ use crate::base::race::yield_now;
 const LINE_OVERHEAD: usize = 100;
 
 /// An event import of JSON lines, from [`Node::import_events`](crate::Node::import_events).
+///
+/// Each line is one JSON object in UTF-8, of at most half of `limits.command_bytes`. Events are appended in the order
+/// of the lines, and get the tag `catga.import/NAME`. Retention counts from the import.
+///
+/// | field | meaning |
+/// |---|---|
+/// | `name` | the name of a portable event |
+/// | `at` | the original time, at most ten minutes from now: `2021-03-07T10:00:00Z`, or seconds or milliseconds since 1970. A time without a zone needs `--zone` |
+/// | `data` | the event, as serde reads it. The stream and the tags follow from it |
+/// | `schema` | optional: its version, by default the current one. A past schema is upcast, unless it was split |
+/// | `stream` | optional: the stream that `data` must belong to, such as `account/ann` |
+/// | `tenant`, `principal`, `correlation` | optional: its metadata. A stream that begins without a tenant has no owner |
+/// | `boundary` | optional: `end` or `begin-again` |
+///
+/// A personal field is `{"person": "customer/17", "plain": "Ann"}`, and the import encrypts it. The values of a person
+/// who is erased in this journal are dropped. `{"person": "customer/17", "erased": true}` records a new person as
+/// erased.
 #[must_use = "nothing is imported before `read` or `stream`"]
 pub struct EventImport<'a> {
     target: Box<dyn ImportTarget>,

@@ -1,7 +1,7 @@
 //! The format of one line of an event import or an export, and the hash by which a repeated import recognizes its
 //! input.
 //!
-//! A line is one JSON object, whose fields `docs/reference/history-rules.md` describes. For example:
+//! A line is one JSON object, whose fields the documentation of `EventImport` lists. For example:
 //! `{"name": "account.opened", "at": "2021-03-07T10:00:00Z", "data": {"id": "ann"}}`.
 
 use catga_vocabulary::Timestamp;
