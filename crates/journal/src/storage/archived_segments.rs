@@ -23,6 +23,9 @@ const RANGE_BYTES: u64 = 4 << 20;
 
 /// A directory with segments of a history as they were before their compaction. Several nodes may share one.
 ///
+/// No node removes files from it. Give every node an archive, since a node that gets a compacted segment from a peer has
+/// no original to copy. A bucket needs a prefix of its own, and a rule that aborts incomplete uploads.
+///
 /// ```
 /// # fn example(files: std::sync::Arc<dyn catga_host::Files>) -> Result<(), catga_vocabulary::Fault> {
 /// let archived = catga_journal::ArchivedSegments::new(files, "archive");

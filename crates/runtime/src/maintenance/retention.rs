@@ -23,8 +23,12 @@
 //! A blocked entry stays in its queue for the next round. If it is still blocked a week after it became due, the leader
 //! raises the finding `forgetting-overdue`.
 //!
-//! The task keeps no entries in memory, and writes nothing until an entry is due. The rules are in
-//! `docs/reference/retention-rules.md`.
+//! The task keeps no entries in memory, and writes nothing until an entry is due. The guide for users is
+//! `docs/guide/retention.md`.
+//!
+//! Some data stays for ever. The history keeps the id and time of each effect, and the positions, versions, tags and
+//! last event of each stream. The index keeps the end of each stream and saga, so that none begins again.
+//! `cargo xtask test maintenance live_data --long --show-output` prints how much that is.
 //!
 //! - [`queue`]: reads the due entries.
 //! - [`readers`]: checks how far the readers of this node have read.

@@ -4,6 +4,9 @@
 //! their segment is rewritten. So the leader makes a *pass* over all sealed (finished) segments, and waits
 //! `limits.compaction_interval` before the next pass. For each segment that would shrink enough, the leader commits a
 //! request, and each node then rewrites its own copy of the segment.
+//!
+//! A rewrite needs free space for two segments. It also removes answers that are 30 days old and whose keys have
+//! expired. Once all events of a command are gone, its caller, tenant and trace go with its answer.
 
 use std::mem;
 use std::sync::Arc;

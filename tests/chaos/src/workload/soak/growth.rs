@@ -26,7 +26,7 @@ const HEAP_ALLOWANCE_MIN: u64 = 16 * MIB;
 /// How much a resource may grow.
 #[derive(Clone, Copy)]
 struct Bound {
-    /// What an ended and forgotten order leaves. `docs/reference/retention-rules.md` gives the reasons.
+    /// What an ended and forgotten order leaves. `docs/guide/retention.md#compaction` gives the reasons.
     per_order: f64,
     /// For what has a limit and may not have reached it at the earlier sample, and for chance.
     allowance: u64,
