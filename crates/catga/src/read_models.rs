@@ -43,7 +43,7 @@
 //! ```
 //!
 //! A read sees each acknowledged write, unless its [`ReadLevel`] is local. The guides are `docs/guide/reading.md` and
-//! `docs/guide/projections-and-subscribers.md`.
+//! `docs/guide/read-models.md`.
 
 pub use catga_derive::{IndexKey, projection, table};
 pub use catga_runtime::{List, States, read_locally};

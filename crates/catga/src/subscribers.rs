@@ -25,6 +25,6 @@
 //! }
 //! ```
 //!
-//! [`macro@crate::service`] lists the options. The guide is `docs/guide/projections-and-subscribers.md`.
+//! [`macro@crate::service`] lists the options. The guide is `docs/guide/subscribers.md`.
 
 pub use catga_vocabulary::{Delivery, Subscriber, SubscriberError};

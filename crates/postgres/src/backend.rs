@@ -38,6 +38,19 @@ const VARIABLE: &str = "DATABASE_URL";
 /// - A list becomes an array where the statement expects one, and otherwise JSON.
 /// - In a result, a `numeric` such as a `sum` is an integer if it is whole, and otherwise the nearest `f64`. JSON and
 ///   dates are texts, times have milliseconds, and an array is a list. Cast other types: `duration::text`.
+///
+/// # Schemas
+/// The schema of a former version is removed a week after its last use, unless an object outside it depends on it.
+/// Without a data directory, a table is removed a day after its last use. After a restore, drop the schemas of the
+/// former incarnation by hand.
+///
+/// Grant reporting tools `usage` on the table's own schema, and `select` on its tables. The next version inherits these
+/// grants, except on single columns and on tables with row security. The views in `current_sales` switch to a version
+/// once it has caught up, and `current_sales.catga_current` names it. After a restore, they switch a minute after the
+/// former journal stops. If both journals ran at once, run `delete from current_sales.catga_current` to switch.
+///
+/// To notice corrupt rows, enable the data checksums of the server. A failover to an asynchronous standby may lose rows
+/// whose events are forgotten.
 #[derive(Clone)]
 pub struct Postgres {
     /// The location, or the reason why the URL is invalid.

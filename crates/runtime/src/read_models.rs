@@ -20,7 +20,7 @@
 //! - [`copies`] copies those files into backups and to other members, if a rebuild would lack forgotten events.
 //! - [`panics`] catches panics in the program's folds, and in the encoding and decoding of its states.
 //!
-//! `docs/reference/view-rules.md` has the rules that users rely on.
+//! The guide for users is `docs/guide/read-models.md`.
 
 pub(crate) mod copies;
 pub(crate) mod indexes;

@@ -17,7 +17,14 @@ use crate::store::SqliteStore;
 /// damaged file is replaced at the start, and kept as `….damaged`.
 ///
 /// Temporary tables and attached files are not available after a restart. A file of up to 16 MiB is checked against its
-/// checksum at the start, and each file in the background.
+/// checksum at the start, and each file in the background. Rows that another program changes count as corrupt, unless
+/// its transaction also runs `delete from catga_checksum`.
+///
+/// The file of a former version stays for a week. Keep a file that has folded forgotten events, since no start can make
+/// it again. In a large table, prefer keys that ascend: scattered keys write a page of the file for each row.
+///
+/// A program links only one SQLite, so this crate accepts any rusqlite from 0.39 to 0.44. That fits sqlx 0.9, but not
+/// 0.8.
 ///
 /// Folds sort in memory. Large sorts of a query use files in `SQLITE_TMPDIR`, `TMPDIR`, a temporary directory of the
 /// system or the working directory. If none is writable, all SQLite connections of the process use `tables`.

@@ -18,7 +18,11 @@
 //! If a release drops `mail` instead, its cursor stays in the journal. Such a subscriber is *ownerless*, and the health
 //! reports it until an operator removes it or hands it over.
 //!
-//! `docs/reference/subscriber-rules.md` has the rules as users see them.
+//! After a rollback, a retired subscriber continues at its own cursor. A removed one gets no event from before its
+//! removal, or begins anew with `each = "node"`. If an operator has handed over a subscriber with `each = "node"`, it
+//! pauses until its successor is handed back to it.
+//!
+//! The guide for users is `docs/guide/subscribers.md`.
 //!
 //! # Modules
 //!

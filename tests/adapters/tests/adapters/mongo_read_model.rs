@@ -11,7 +11,7 @@ include!("mongo_read_model/recipe.rs");
 
 #[test]
 fn the_manual_shows_this_recipe() {
-    let page = include_str!("../../../../docs/guide/read-models-in-mongodb.md");
+    let page = include_str!("../../../../docs/recipes/read-models-in-mongodb.md");
     let recipe = format!("```rust\n{}```\n", include_str!("mongo_read_model/recipe.rs"));
     assert!(page.contains(&recipe), "copy recipe.rs into the page");
 }

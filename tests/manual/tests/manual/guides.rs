@@ -273,7 +273,7 @@ mod personal_data {
 }
 
 mod projections {
-    program!("guide/projections-and-subscribers.md#projections");
+    program!("guide/read-models.md#projections");
 
     contract! { Api: Take, Total }
 
@@ -284,7 +284,7 @@ mod projections {
     }
 
     #[test]
-    fn the_totals_add_up_and_each_event_is_delivered_once() {
+    fn the_totals_add_up() {
         Program::new::<Api>(PROGRAM, |_| page!("builder-1"))
             .keys(|shards| shards.key(|cmd: &Take| cmd.sku.clone()).streams::<Stock>())
             .check(async |app| {
@@ -292,9 +292,41 @@ mod projections {
                     app.node().send(Take { sku: sku.to_string(), pieces: 3 }).await.unwrap();
                 }
                 assert_eq!(app.ask_all(Total {}).await.iter().sum::<u64>(), 36);
+            });
+    }
+}
 
+mod subscribers {
+    program!("guide/subscribers.md");
+
+    contract! { Api: Place }
+
+    #[derive(Command, Serialize, Deserialize)]
+    #[command(name = "order.place")]
+    struct Place {
+        id: u64,
+    }
+
+    struct Shop;
+
+    #[service]
+    impl Shop {
+        async fn place(&self, cmd: Place, tx: &mut Tx) -> Answer<()> {
+            tx.append(Placed { id: cmd.id });
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn each_event_is_delivered_once_under_a_key_of_its_own() {
+        Program::new::<Api>(PROGRAM, |_| page!("builder-1").service(|_| Shop))
+            .keys(|shards| shards.key(|cmd: &Place| cmd.id).streams::<Order>())
+            .check(async |app| {
+                for id in 0..12 {
+                    app.node().send(Place { id }).await.unwrap();
+                }
                 app.pass_seconds(5).await;
-                let lines = printed("order");
+                let lines = printed("mail");
                 let mut keys = sorted(lines.iter().map(|line| line.split_once(", ").unwrap().1));
                 keys.dedup();
                 assert_eq!((lines.len(), keys.len()), (12, 12));

@@ -58,7 +58,7 @@ mod recipes;
 /// The programs that do not run here, each with the reason.
 const LEFT_OUT: &[(&str, &str)] = &[
     ("guide/own-database.md#2-write-the-saga", "its steps need a server of PostgreSQL"),
-    ("guide/read-models-in-mongodb.md", "its subscriber needs a server of MongoDB"),
+    ("recipes/read-models-in-mongodb.md", "its subscriber needs a server of MongoDB"),
 ];
 
 #[test]

@@ -25,9 +25,9 @@ findings! {
         /// Its journal cannot record anything.
         JournalUnavailable = "journal-unavailable" (), Problem, "{node} cannot record commands";
         /// It has not applied what the cluster has committed 10 s ago, or it
-        /// [cannot write a table](../reference/view-rules.md#a-table-that-cannot-be-written) that a peer can write.
-        /// Or it [builds](../reference/index-rules.md#builds) the indexes of an aggregate, or
-        /// [cannot write](../reference/index-rules.md#a-full-disk) them.
+        /// [cannot write a table](../guide/read-models.md#when-a-read-model-fails) that a peer can write.
+        /// Or it [builds](../guide/reading.md#adding-or-changing-an-index) the indexes of an aggregate, or
+        /// [cannot write](../guide/reading.md#adding-or-changing-an-index) them.
         NodeBehind = "node-behind" (), Problem, "{node} has not caught up";
         /// Another process has taken its name, or its journal
         /// [does not continue its backups](backup.md#when-a-node-refuses-to-serve).
@@ -45,8 +45,8 @@ findings! {
         JournalDegraded = "journal-degraded" (), Problem, "The journal needs care on {node}";
         /// A member of a Raft cluster has been unreachable for a minute. Nodes with operator routes report it.
         MemberUnreachable = "member-unreachable" (pub member), Problem, "{node} cannot reach {member}";
-        /// A fold of the projection [has failed](../reference/view-rules.md#projections-that-fail), or the indexes of
-        /// an aggregate [have stopped](../reference/index-rules.md#streams-that-fail).
+        /// A fold of the projection [has failed](../guide/read-models.md#when-a-read-model-fails), or the indexes of
+        /// an aggregate [have stopped](../guide/reading.md#when-an-index-method-panics).
         ProjectionStopped = "projection-stopped" (pub projection), Problem,
             "The projection {projection} has stopped on {node}";
         /// Callers [get server errors](dashboard.md#routes-that-fail). `catga performance slow` has the last one.
@@ -56,9 +56,9 @@ findings! {
         SagasPaused = "sagas-paused" (), Problem, "Sagas are paused";
         /// Sagas are [stuck](background-work.md#finding-what-needs-you).
         SagasStuck = "sagas-stuck" (), Problem, "Sagas are stuck";
-        /// The subscriber is [paused](../reference/subscriber-rules.md#findings).
+        /// The subscriber is [paused](../guide/subscribers.md#paused-subscribers).
         SubscriberPaused = "subscriber-paused" (pub subscriber), Problem, "The subscriber {subscriber} is paused";
-        /// The table [has stopped](../reference/view-rules.md#when-a-table-stops).
+        /// The table [has stopped](../guide/read-models.md#dead-letters-of-a-table).
         TableStopped = "table-stopped" (pub table), Problem, "The table {table} has stopped on {node}";
     }
 
@@ -77,24 +77,24 @@ findings! {
         CertificateExpiring = "certificate-expiring" (), Problem, "A certificate expires soon on {node}";
         /// The node has refused a new certificate for its peers.
         CertificateRefused = "certificate-refused" (), Problem, "A certificate was refused on {node}";
-        /// Its [checkpoints](../reference/view-rules.md#checkpoints) fail.
+        /// Its [checkpoints](../guide/read-models.md#checkpoints) fail.
         CheckpointFailing = "checkpoint-failing" (pub projection), Problem, "Checkpoints of {projection} fail on {node}";
         /// The members do not confirm the wall clock of this node, which leads or asks for a lease.
         ClockDiffers = "clock-differs" (), Problem, "The members do not confirm the clock of {node}";
         /// The server cannot read its API keys or token keys, and uses the former ones.
         CredentialsUnreadable = "credentials-unreadable" (), Problem, "{node} cannot read the keys for authentication";
-        /// This node [cannot write the cursor](../reference/subscriber-rules.md#cursors) of a subscriber with `each =
+        /// This node [cannot write the cursor](../guide/subscribers.md#paused-subscribers) of a subscriber with `each =
         /// "node"` to its disk.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Problem, "{node} cannot write the cursor of {subscriber}";
         /// The subscriber has [dead letters](background-work.md#dead-letters).
         DeadLetters = "dead-letters" (pub subscriber), Problem, "The subscriber {subscriber} has dead letters";
-        /// An [event keeps failing](../guide/projections-and-subscribers.md#events-that-fail).
+        /// An [event keeps failing](../guide/subscribers.md#events-that-fail).
         DeliveryFailing = "delivery-failing" (pub subscriber), Problem, "Deliveries to {subscriber} keep failing";
         /// Timers fire late, since no leader has recorded a [downtime](../guide/jobs.md#clocks).
         DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
         /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
         EventSchemaHeld = "event-schema-held" (), Problem, "A changed event waits for the upgrade";
-        /// See [what delays forgetting](../reference/retention-rules.md#what-delays-forgetting).
+        /// See [what delays forgetting](../guide/retention.md#forgetting).
         ForgettingOverdue = "forgetting-overdue" (), Problem, "Forgetting is overdue";
         /// No running node has this [handler](backends.md#balanced-execution).
         HandlerMissing = "handler-missing" (pub command), Problem, "No node has a handler for {command}";
@@ -140,21 +140,21 @@ findings! {
         SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
         /// [Steps of sagas](background-work.md#finding-what-needs-you) keep failing.
         StepsFailing = "steps-failing" (), Problem, "Steps of sagas keep failing";
-        /// [Hand it over or remove it](../guide/projections-and-subscribers.md#renaming-or-removing-a-subscriber).
+        /// [Hand it over or remove it](../guide/subscribers.md#renaming-or-removing-a-subscriber).
         SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Problem, "A subscriber has no owner";
-        /// The table has [dead letters](../reference/view-rules.md#dead-letters-of-a-table).
+        /// The table has [dead letters](../guide/read-models.md#dead-letters-of-a-table).
         TableDeadLetters = "table-dead-letters" (pub table), Problem, "The table {table} has dead letters";
         /// The table [cannot keep up](../reference/limits.md#tables-that-cannot-keep-up), and has slowed commands for
-        /// 10 s. Or the indexes of an aggregate [lag](../reference/index-rules.md#consistency).
+        /// 10 s. Or the indexes of an aggregate [lag](../reference/limits.md#tables-that-cannot-keep-up).
         TableSlow = "table-slow" (pub table), Problem, "The table {table} slows all commands";
         /// A collector is named but [cannot be used](telemetry.md#variables), such as by gRPC in a build without it.
         /// Correct the variable, or set `OTEL_SDK_DISABLED=true`.
         TracesOff = "traces-off" (), Process, "Traces are off on {node}";
-        /// The read model [lacks events](../reference/view-rules.md#where-a-view-came-from), or the indexes of an
-        /// aggregate have [streams that fail](../reference/index-rules.md#streams-that-fail).
+        /// The read model [lacks events](../guide/read-models.md#rebuilding-a-read-model), or the indexes of an
+        /// aggregate have [streams that fail](../guide/reading.md#when-an-index-method-panics).
         ViewIncomplete = "view-incomplete" (projection, table), Problem, "A read model lacks events on {node}";
         /// [Background work](#background-work) keeps failing, such as the
-        /// [saves of indexes](../reference/index-rules.md#a-full-disk).
+        /// [saves of indexes](../guide/reading.md#adding-or-changing-an-index).
         WorkFailing = "work-failing" (pub kind, pub name), Problem, "The {kind} {name} keeps failing on {node}";
         /// This follower has had a schedule, a subscriber, an outbox or an inbox for 2 minutes, and the leader has not
         /// started it.
@@ -171,8 +171,8 @@ findings! {
         /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
         /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`.
         SpansDropped = "spans-dropped" (), Problem, "The collector takes no spans of {node}";
-        /// A new executable [folds all events again](../reference/view-rules.md#a-new-executable), and the node serves
-        /// the checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. That ends by
+        /// A new executable [folds all events again](../guide/read-models.md#rebuilding-a-read-model), and the node serves
+        /// the checkpoint or the [former indexes](../guide/reading.md#adding-or-changing-an-index) meanwhile. That ends by
         /// itself, unless the warning asks for disk space, or names an event that the new code cannot fold.
         ViewRefolding = "view-refolding" (pub projection), Problem,
             "The projection {projection} is folded again on {node}";
@@ -183,19 +183,19 @@ findings! {
         CheckPanicked = "check-panicked" (), Problem, "A health check has panicked on {node}";
         /// A layer has rotated a cookie at the [recheck of a stream](../guide/authentication.md#your-own-authentication).
         CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
-        /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
+        /// Its checkpoint has [32 MiB or more](../guide/read-models.md#checkpoints). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Problem, "The projection {projection} is large";
         /// [Sagas](background-work.md#finding-what-needs-you) are past half of the limits of a run.
         SagasLarge = "sagas-large" (), Problem, "Sagas approach the limits of a run";
         /// The command of an [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) could not be made:
         /// that crashes the process, or a former release has skipped the occurrence.
         ScheduleSkipped = "schedule-skipped" (schedule), Problem, "A schedule has skipped an occurrence";
-        /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
+        /// Its folds write [a table of another program](../guide/read-models.md#tables), so a
         /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
         /// A rebuild might give another result: another program has changed the table, a dead letter was stored after
         /// newer events, or an earlier release has left this warning. The read model is served until you
-        /// [rebuild or accept it](../reference/view-rules.md#where-a-view-came-from).
+        /// [rebuild or accept it](../guide/read-models.md#rebuilding-a-read-model).
         ViewUnproven = "view-unproven" (projection, table), Problem, "A read model may be wrong on {node}";
     }
 }

@@ -246,6 +246,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares that no subscriber, outbox or inbox of this program continues the work of `name`. A new subscriber may
     /// then get events that `name` has processed. The cursor of `name` stays until an operator removes it.
+    ///
+    /// Balanced nodes may run different programs. If two of them have nothing but subscribers and take the same event,
+    /// they look like a rename, so each must name the other's subscriber here.
     #[must_use]
     pub fn retired_subscriber(mut self, name: &'static str) -> Self {
         self.steps.push(Box::new(move |assembly| {
@@ -256,7 +259,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares that the subscriber or outbox `subscriber` no longer takes the events that are called `event`.
     ///
-    /// Without this, it waits at such an event for a release that takes it, so that a rollback loses none.
+    /// Without this, it waits at such an event for a release that takes it, so that a rollback loses none. With this,
+    /// its undelivered events of that type become dead letters, or are skipped with `each = "node"`.
     #[must_use]
     pub fn retired_subscription(mut self, subscriber: &'static str, event: &'static str) -> Self {
         self.steps.push(Box::new(move |assembly| {
