@@ -5,7 +5,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends npm
 WORKDIR /src
 COPY . .
 # Static with glibc, which resolves names by /etc/hosts and DNS without further libraries since its version 2.34.
-# A program with the feature `kafka` links OpenSSL, and needs another image: see docs/reference/brokers.md.
+# A program with the feature `kafka` links OpenSSL, and needs another image: see the rustdoc of `Kafka`.
 RUN cargo rustc --locked --profile dist -p order-cluster --bin order-cluster -- \
         -C target-feature=+crt-static -C strip=symbols \
     && mkdir /data

@@ -2,7 +2,7 @@
 //!
 //! The features `nats`, `rabbitmq` and `kafka` add the brokers. A [`MemoryBroker`] replaces them in tests. For another
 //! broker, implement [`Destination`], [`Queue`] or [`Topic`].
-//! `docs/guide/bridges.md` shows how to use them, and `docs/reference/bridge-rules.md` has the guarantees.
+//! `docs/guide/bridges.md` shows how to use them.
 
 // The prelude has another `Delivery`.
 pub use catga_broker::Delivery as QueueDelivery;

@@ -27,6 +27,12 @@ const PROPERTIES: [(&str, &str); 6] = [
 
 /// A Kafka cluster, for outboxes and inboxes. Catga creates no topics.
 ///
+/// The build compiles librdkafka, and needs a C and a C++ compiler, make, bash, pkg-config and the headers of OpenSSL.
+/// The program then needs the shared libraries of OpenSSL, and of zlib if the build has found it. So build without
+/// `+crt-static`, for an image such as `debian:bookworm-slim` with `libssl3` and `ca-certificates`.
+///
+/// The adapter is tested against the mock cluster of librdkafka. Of SCRAM, only the first message is tested.
+///
 /// ```
 /// use catga_kafka::Kafka;
 ///

@@ -21,6 +21,13 @@ use crate::{Kafka, client};
 ///
 /// After a timeout or a failover, an outbox publishes an event again with the same id. An inbox skips that message.
 ///
+/// The producer is idempotent, with `acks=all`. Before Kafka 2.8, its user needs the permission `IdempotentWrite`.
+/// Attributes have the prefix `ce_`, and the id is also the header `message-id`. A key goes to the same partition as
+/// with Kafka's Java client. One partition without a leader delays all later events. An empty body is not a tombstone.
+///
+/// An inbox reads only committed records, so an open transaction delays the records behind it. It cannot notice that
+/// its topic was created again once the broker has removed the last message that it read.
+///
 /// An inbox reads gzip, snappy, lz4 and zstd. A damaged batch stops its partition, and so does zstd that expands beyond
 /// 100 MB. The node's health then names the offset, and [`skip_to`](Self::skip_to) skips the batch.
 #[derive(Clone)]

@@ -17,6 +17,12 @@ use crate::{NatsConnection, NatsOptions};
 
 /// NATS JetStream, for outboxes and inboxes. Catga creates neither their streams nor durable consumers.
 ///
+/// An event goes to `PREFIX.NAME.KEY`, such as `shop.order.placed.7`, with the key percent-encoded. Attributes have the
+/// prefix `ce-`. `Nats-Msg-Id` is `ID@SUBJECT`, so the stream drops repetitions within its duplicate window.
+///
+/// Allow the user of an inbox to publish to `$JS.API.CONSUMER.DELETE.STREAM.*` and `$JS.API.STREAM.MSG.GET.STREAM`.
+/// Without the latter, the inbox may not notice lost messages, and cannot take headers that are not UTF-8.
+///
 /// ```
 /// use catga_nats_adapter::{JetStream, NatsOptions};
 ///

@@ -18,6 +18,20 @@ use crate::{RabbitExchange, RabbitQueue, socket, urls};
 
 /// A RabbitMQ server or cluster, for outboxes and inboxes. Catga declares no exchanges, queues or bindings.
 ///
+/// Published messages are persistent, mandatory and confirmed. The routing key is the name of the event. Attributes
+/// have both prefixes, `cloudEvents_` and `ce-`. The properties `message-id`, `type` and `correlation-id` are set and
+/// read.
+///
+/// - Each lost connection counts against the `delivery-limit` of a quorum queue, which is 20 by default. After 15
+///   deliveries, an inbox keeps the message as a dead letter. With a lower limit, or for outages of the journal, give
+///   the queue a dead letter exchange.
+/// - An event for which no queue is bound is a dead letter. If you expect such events, add an alternate exchange.
+/// - A full queue with `reject-publish` stops the outbox. The other queues of that exchange get a copy for each
+///   attempt.
+/// - On RabbitMQ 4.2.6 and 4.3.0, an outbox needs the permission `configure`.
+///
+/// The failover between the nodes of a cluster is tested only against one server with several addresses.
+///
 /// ```
 /// use catga_rabbitmq::RabbitMq;
 ///

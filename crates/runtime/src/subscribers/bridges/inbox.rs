@@ -73,6 +73,27 @@ const CATEGORY: &str = "catga.inbox";
 
 /// Turns the messages of a queue or a topic into commands, each of which takes effect once.
 ///
+/// # Messages
+/// An inbox reads attributes with the prefixes `ce-`, `ce_`, `cloudEvents_` and `cloudEvents:` on each broker. It also
+/// reads a structured CloudEvent in JSON that has its content type, but no batch.
+///
+/// The id of a message is the attribute `id` together with `source`, or else the broker's own id. A message with a
+/// known id is a duplicate if it has the same type, key and body, and otherwise a dead letter. Each remembered id is an
+/// idempotency key.
+///
+/// A command continues the trace of `traceparent`, and has the correlation id of `correlationid` or `correlation-id`.
+/// It passes handler layers but no edge layers, and has no grants.
+///
+/// # Dead letters
+/// A dead letter keeps its message as the event `catga.inbox.failed` in the stream `catga.inbox/NAME`. With root keys,
+/// the body is encrypted until a successful retry or a discard erases its key. A message that has become a job has the
+/// dead letter of a job. The rejection of a saga is its result, and no dead letter.
+///
+/// If a topic has removed unread messages, the inbox goes on with the oldest one, and a dead letter names the lost
+/// offsets. If the inbox has stopped at a partition because the brokers' address was wrong, correct it and retry the
+/// dead letter.
+///
+/// # Example
 /// ```
 /// # use catga::prelude::*;
 /// use catga::bridges::{Inbox, MemoryBroker};
@@ -273,6 +294,9 @@ impl Inbox {
     ///
     /// The message becomes a dead letter if `tenant_of` fails, if the tenant is blank, or if the builder lacks
     /// `.separate_tenants()`. A producer that can choose the tenant reaches the data of all tenants.
+    ///
+    /// Let an inbox finish its messages before a release adds this, since one that is delivered both before and after
+    /// runs twice.
     pub fn tenant(
         self,
         tenant_of: impl Fn(&BrokerMessage) -> Result<String, MapError> + Send + Sync + 'static,

@@ -29,6 +29,21 @@ use crate::{People, StartFault};
 
 /// Publishes recorded events to a broker, at least once and in order for each stream.
 ///
+/// An event waits until the broker has confirmed the earlier events of its stream and of its key. It becomes a dead
+/// letter if the broker rejects or returns it, or if it has an infinity or NaN. An outage makes no dead letters.
+///
+/// Each message is a CloudEvent with these attributes:
+///
+/// | attribute | value |
+/// |---|---|
+/// | `id`, `time` | a UUID that is derived from the event; the time of the event |
+/// | `type` | the name of the event |
+/// | `source` | `/APP/CATEGORY`, such as `/catga/order`; see [`app`](Self::app) |
+/// | `subject` | the key of the stream. `/` separates its parts, within which `/` and `%` are percent-encoded |
+/// | `streamversion` | the version of the event in its stream, from 1 |
+/// | `causationid`, `correlationid` | the id of the command that recorded the event; its correlation id |
+/// | `traceparent` | the trace of that command. It is also a plain header, for OpenTelemetry |
+///
 /// ```
 /// # use catga::prelude::*;
 /// use catga::bridges::{MemoryBroker, Outbox};
