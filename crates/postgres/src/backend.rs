@@ -64,7 +64,11 @@ pub struct Postgres {
 
 impl Postgres {
     /// The schema `catga`, with the functions `send`, `once` and `undo`, as `catga sql` prints it. It can be applied
-    /// again.
+    /// again, and keeps all rows. If that adds an index, it waits for open transactions that have sent, and blocks new
+    /// senders meanwhile.
+    ///
+    /// The key of `once` and `undo` is a text or a UUID. Both wait for an open transaction with the same key. At
+    /// `repeatable read` and `serializable` they may then fail, which a retry resolves.
     pub const COMMANDS_SQL: &str = catga_broker::POSTGRES_COMMANDS_SQL;
 
     /// The database at `url`, which is a connection string as psql takes it: `postgres://user:password@host/database`,
@@ -111,7 +115,7 @@ impl Postgres {
 
     /// The commands that transactions of this database send with `catga.send`, as the source of an inbox. The database
     /// needs [`COMMANDS_SQL`](Self::COMMANDS_SQL), and the journal may be anywhere.
-    /// `docs/reference/own-database-rules.md` has the guarantees.
+    /// [`PostgresCommands`] has the arguments of `catga.send`.
     pub fn commands(&self) -> PostgresCommands {
         PostgresCommands { database: self.clone(), is_default: true, cleans_steps: false }
     }

@@ -35,6 +35,44 @@ use crate::Postgres;
 /// too, and a delayed row counts only until it has become a job. After a slow count, the next one waits 20 times as
 /// long as it took, and at most two minutes.
 ///
+/// # Sending
+/// The functions work with PgBouncer in transaction mode. A role that does not own the schema `catga` needs `usage` on
+/// it, and `select`, `insert`, `update` and `delete` on its tables. `catga.send` has these arguments:
+///
+/// | argument | meaning |
+/// |---|---|
+/// | `name` | the name of the command |
+/// | `key` | the key of a saga, as a text or null. For other commands it only sets the order |
+/// | `body` | the command as JSON of at most 4 MiB: a text, bytes, `json`, `jsonb` or a row |
+/// | `version => 1` | the version of the body. Without it, the row is a dead letter once its command has had another |
+/// | `inbox => 'billing'` | the inbox that takes the row, which must have started before |
+/// | `traceparent => …` | the trace that the command continues |
+/// | `principal => 'ann'`, `tenant => 'acme'` | the caller. Each role that can send can name any principal and tenant |
+/// | `after => interval '1 hour'` | a delay of up to 100 years, by the clock of the database |
+/// | `named => 'remind/7'` | the name of the job, as `.named(&("remind", 7))` gives it |
+/// | `concurrency => 2, concurrency_key => 'ann'` | a limit, as `.concurrency("ann", 2)` sets it |
+///
+/// A row with one of the last three options becomes a job at once. The column `inbox` has the options and the tenant
+/// after a line break, so keep them if you update it.
+///
+/// Rows with the same key or `named` are taken in order if one transaction sends both, or if the first has committed
+/// before the second is sent. To ensure that, lock a common row first. A row without options whose handler takes a `Tx`
+/// commits before the next row of its key is taken. Other rows become jobs, which run in any order. Once the inbox
+/// holds 1,024 rows or 16 MiB, all keys wait, so put slow work into a saga.
+///
+/// The inbox remembers each row for a day. If PostgreSQL may be unreachable for longer, raise that with
+/// `Inbox::remembered`. If you rename or remove an inbox, or its journal is gone, delete its row from `catga.inboxes`.
+///
+/// # Restores
+/// Taken rows stay in `catga.taken` for 8 days, encrypted if the node has root keys. After a restore of the journal, an
+/// inbox with the same name first takes those that the backup lacks. Their sagas get the same `saga.id`, so
+/// `catga.once` skips the steps that are done.
+///
+/// The inbox notices that the database has gone back by the newest rows of `catga.taken` and `catga.steps`, so do not
+/// delete those. It misses a step that is lost before its next poll. While it has no connection, background work waits
+/// up to 5 s for that check. Nodes note that they have written lost records of the journal back only if the journal's
+/// role owns the journal's tables.
+///
 /// # Example
 /// ```
 /// use catga_postgres::Postgres;
@@ -64,6 +102,9 @@ impl PostgresCommands {
     ///
     /// It declares that each application that calls those functions has an inbox or its journal in this database. The
     /// inbox cannot see the open work of any other.
+    ///
+    /// A saga that never ends stops the cleaning. So does a schema `catga_…` with a journal whose application has no
+    /// inbox here; drop it if that application is gone.
     #[must_use]
     pub fn clean_steps(self) -> Self {
         Self { cleans_steps: true, ..self }

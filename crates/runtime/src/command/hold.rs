@@ -29,7 +29,7 @@ pub(crate) const KEY: &str = "catga.agenda/hold";
 
 /// What an operator must know after a database with tables of the program has gone back.
 pub(crate) const DATABASE_ADVICE: &str = "Sagas may go on whose rows are lost, and a sequence may repeat their keys: \
-    see \"Restoring the database\" in docs/reference/own-database-rules.md";
+    see \"Restoring the database\" in docs/guide/own-database.md";
 
 /// The latest hold, which may have ended.
 #[derive(Clone, PartialEq, Message)]
