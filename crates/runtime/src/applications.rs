@@ -5,7 +5,7 @@
 //! of `orders` can then send `Charge` as a step, and a view of `orders` can fold `PaymentMade`.
 //!
 //! [`calls`](crate::calls) defines the format of requests and answers, and sends the requests.
-//! `docs/reference/calls.md` has the rules that programs can rely on.
+//! `docs/guide/microservices.md` has the rules that programs can rely on.
 //!
 //! # Modules
 //!

@@ -117,6 +117,9 @@ impl Export {
     /// minute, or within seconds if that journal was in memory. Both serve for a moment if they start together, or
     /// while the NATS cluster is split. Replicas in memory all serve, if they export no events and no handler with a
     /// `Tx` or a `Saga`.
+    ///
+    /// That check does not work with NATS's `allow_responses`. Two callers with one name share their idempotency keys,
+    /// so give each installation its own name.
     pub fn over(mut self, transport: impl CallTransport) -> Self {
         self.transport = Some(Arc::new(transport));
         self

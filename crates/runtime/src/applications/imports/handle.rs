@@ -121,6 +121,8 @@ impl ImportHandle {
     ///   transaction. So does a step whose saga the caller still has, once the steps of that saga are forgotten.
     /// - Of the jobs that were recorded without their sender, only the steps that the callee has lost are listed.
     /// - One search finds 100,000 jobs of each kind for two applications and one restore. More are reported as a gap.
+    /// - Call `resume` before the sagas of lost jobs are forgotten. The list has no payloads, and does not know which
+    ///   jobs you have repaired.
     ///
     /// # Errors
     /// When the imported application does not answer.
@@ -162,6 +164,13 @@ impl ImportHandle {
     /// Also call it if the imported application replaces a module of this application, and deliberately starts without
     /// that module's data.
     ///
+    /// A callee with its journal in memory needs no such call after a restart, but a job without an answer may run
+    /// again.
+    ///
+    /// If this application was restored instead, its steps with the same input get their recorded answers, and
+    /// withdrawn ones time out. Other steps, and the jobs of repeated commands, run again. Any job may run again if the
+    /// backup is over a week old, or older than the import. Events that it records again are copied again.
+    ///
     /// # Errors
     /// When the imported application does not answer.
     pub async fn resume(&self) -> Result<Lost, Fault> {
@@ -180,6 +189,12 @@ impl ImportHandle {
     /// It makes a backup from which the new application is restored. The sagas and jobs that move are ended here, and
     /// continue there. They are the ones that this program can neither run locally nor pass on to an import, and the
     /// jobs whose names begin with one of `send_prefixes`. After a failure, call it again.
+    ///
+    /// Move one module in each release. A named job can be replaced or removed only where it is, so move those of the
+    /// module by their prefixes. Both sides must use the same names for their imports and their callers.
+    ///
+    /// Before the hand-over, a release with the module undoes the move; after an interrupted one, also run `resume`.
+    /// After the hand-over, that release starts only on the hand-over's backup.
     ///
     /// Until the hand-over, `/health` names the module's work, also as `rehearsal-failed`. The jobs of an interrupted
     /// hand-over are `restored-jobs-held`. No backup is removed until the new application has answered.

@@ -36,6 +36,8 @@ use crate::{EventSet, Shards, StartFault};
 /// - A query waits for a callee that restarts. Once the callee is known to be down for 5 s, new queries fail within
 ///   half a second.
 /// - A delivery, a job or a step without a `Tx` is postponed if its call finds the callee down.
+/// - A handler with neither a `Tx` nor a `Saga` is not repeated once a request may have reached it.
+/// - A query sees each command and step whose answer the calling node has received.
 ///
 /// # Jobs and saga steps
 /// All attempts at a job or a step go to the same application.
@@ -46,6 +48,38 @@ use crate::{EventSet, Shards, StartFault};
 ///   is unreachable or silent for 2 s counts as lost.
 /// - An attempt that has begun records its failure. So a callee that still responds, but whose handlers hang, costs
 ///   about one commit for each worker in 10 s.
+/// - Each callee has its own workers. Jobs wait in memory while it has no free worker or gives no response, and go on
+///   within about 5 s of its return. Meanwhile they are `running`, so `sends discard` needs `--force`. `catga_held`
+///   counts them.
+/// - If the callee's handler is a saga, a step waits for its end, and a withdrawal cancels it. A job is done once that
+///   saga has begun.
+/// - If the handler takes neither a `Tx` nor a `Saga`, attempts may overlap each other or the compensation. Such a step
+///   is compensated even if it has failed.
+/// - A job expires after 7 days, unless the callee still knows its key. The clocks of the callee's nodes must agree
+///   within 20 hours.
+/// - `tx.unsend` does not stop an attempt that is under way.
+///
+/// # Withdrawals
+/// A saga withdraws a step that times out, is dropped or is cancelled. Until the callee has answered:
+///
+/// | the step | the saga |
+/// |---|---|
+/// | has a compensation | goes on, but all its compensations wait |
+/// | has none | waits, and gets the reply if the step has run |
+/// | is `.detached()` | goes on, and compensates the step after the others |
+///
+/// A callee that does not export the command any more refuses the withdrawal, so export it or use `sagas settle`.
+/// `sagas replace` first withdraws the compensation that it replaces, and `sagas skip` withdraws nothing.
+///
+/// # The events of a called saga
+/// A saga gets the events since its cause, even if that is in another application. If the node cannot tell whether an
+/// earlier event is meant for the saga, the saga pauses, unless its wait has `.may_miss_events()`. That happens:
+///
+/// - in the last second before the cause, since clocks differ;
+/// - after a saga that was withdrawn, or had children or several runs;
+/// - in repeated work, for the steps of a child and for the sagas that a repeated command sends;
+/// - for the events before a job was postponed;
+/// - when a chain of jobs and copies reaches a subscriber or a command for the second time.
 ///
 /// # Example
 /// ```
@@ -149,6 +183,10 @@ impl<C> Import<C> {
     /// always copied, so `saga.next` gets `stream-ended`.
     ///
     /// A copy cannot be exported, so two applications may import each other.
+    ///
+    /// A copy may arrive before or after the reply to its command. Once imported, a type is always copied, so its
+    /// source must go on exporting it. The copy stops before an event that this release cannot read whole. List a field
+    /// that you do not need in `#[event(retired = […])]`.
     pub fn events<E: EventSet>(mut self) -> Self {
         E::visit(&mut self.options.events);
         self

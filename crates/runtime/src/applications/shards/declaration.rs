@@ -48,6 +48,8 @@ struct KeyedMessage {
 /// An erasure covers all shards, and each records `PersonErased`. If it fails because a shard is down, other shards may
 /// have erased already. In a handler with a `Tx`, the erasure stays even if the transaction fails.
 ///
+/// All shards need the same root keys. To replace one, finish each step on all shards before the next.
+///
 /// # The costs of many shards
 /// A list has at most 1,024 shards, and the simulator runs 16. These costs grow before that limit:
 ///
@@ -143,6 +145,9 @@ impl Shards {
     /// then runs on every shard.
     ///
     /// A server does not start with a route for such a command, since a retry at another shard would run it again.
+    ///
+    /// Such a command also fails if your own axum handler sends it with a key. The node cannot see that in a task that
+    /// the handler spawns, or in a router that `Routes` does not serve.
     pub fn local<M: Message>(mut self) -> Self {
         self.local.push(M::NAME);
         self

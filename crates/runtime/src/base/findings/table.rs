@@ -100,14 +100,15 @@ findings! {
         HandlerMissing = "handler-missing" (pub command), Problem, "No node has a handler for {command}";
         /// The server has refused new files for HTTPS, and uses its former certificate.
         HttpsFilesRefused = "https-files-refused" (), Problem, "The files for HTTPS were refused on {node}";
-        /// The application does not export the message, or not in [this version](../reference/calls.md#releases). One
-        /// that is down is `work-failing`.
+        /// The application does not export the message, or not in
+        /// [this version](../guide/microservices.md#change-a-contract). One that is down is `work-failing`.
         ImportMismatch = "import-mismatch" (pub application, message), Problem, "{application} lacks an imported message";
-        /// The application has [lost its journal](../reference/calls.md#restores), which was in memory.
+        /// The application has [lost its journal](../guide/microservices.md#restore-one-application), which was in
+        /// memory.
         ImportRestarted = "import-restarted" (pub application), Day, "{application} has lost its journal";
-        /// The application has [another journal](../reference/calls.md#restores) than before.
+        /// The application has [another journal](../guide/microservices.md#restore-one-application) than before.
         ImportRestored = "import-restored" (pub application), Problem, "{application} was restored";
-        /// [Several journals](../reference/calls.md#one-journal-for-each-name) have answered for it in turn, so a
+        /// [Several journals](../guide/microservices.md#connect-the-applications) have answered for it in turn, so a
         /// command may take effect twice.
         ImportSeveralJournals = "import-several-journals" (pub application), Day, "{application} has several journals";
         /// The node was started with [`CATGA_HOLD_JOBS`](#a-job-that-ends-the-process).
