@@ -81,6 +81,15 @@ impl Shard {
 impl Launcher {
     /// Does the same as [`parse`](Self::parse) for a program with shards. It adds the options `--shards` and `--shard`,
     /// and the settings of `docs/operate/shards.md`. The name of each shard is the id of its cluster.
+    ///
+    /// At its first start, each shard waits up to a minute until shard 0 confirms the list of shards.
+    ///
+    /// To go on without shards on the data of the single shard `accounts-0`, pass that name to [`parse`](Self::parse)
+    /// as the id of the cluster. Add it to `BACKUP_DIR`, `storage.archive`, `--tls` and `Catga__App`, and on one
+    /// machine to `DATA_DIR`.
+    ///
+    /// An application that has become the first of a placed list keeps its journal, backups and archive. The backups of
+    /// the other shards lie in folders within its own, so `verify` each folder separately.
     pub fn parse_sharded(name: &'static str, sharding: Sharding) -> Self {
         Self::parse_sharded_with::<()>(name, sharding).0
     }
