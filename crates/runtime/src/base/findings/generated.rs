@@ -58,11 +58,11 @@ fn row_of_manual(row: &Declaration) -> String {
         Vec::from_iter(row.parameters.iter().map(|Parameter { name, .. }| format!("`{name}`")));
     let lasts = match row.lifetime {
         Lifetime::Problem => "",
-        Lifetime::Day => "a day",
-        Lifetime::Process => "until a restart",
+        Lifetime::Day => " It lasts a day.",
+        Lifetime::Process => " It lasts until a restart.",
     };
     let meaning = row.texts.meaning.trim();
-    format!("| `{}` | {} | {lasts} | {} |\n", row.code, parameters.join(", "), meaning)
+    format!("| `{}` | {} | {meaning}{lasts} |\n", row.code, parameters.join(", "))
 }
 
 /// Returns a Prometheus alert rule. If `operator` is `=~`, the rule matches the codes of `rows`. If it is `!~`, the
@@ -107,7 +107,7 @@ fn the_manual_lists_each_finding() {
             FindingClass::NeedsProgrammer => "Needs a programmer",
         };
         tables += &format!("\n### {heading}: {severity}\n\n");
-        tables += "| code | parameters | lasts | meaning |\n|---|---|---|---|\n";
+        tables += "| code | parameters | meaning |\n|---|---|---|\n";
         tables.extend(rows.iter().map(row_of_manual));
     }
     check_file("docs/operate/health.md", &tables);

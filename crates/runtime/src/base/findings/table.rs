@@ -24,10 +24,8 @@ findings! {
         JournalStopped = "journal-stopped" (), Problem, "The journal has stopped on {node}";
         /// Its journal cannot record anything.
         JournalUnavailable = "journal-unavailable" (), Problem, "{node} cannot record commands";
-        /// It has not applied what the cluster has committed 10 s ago, or it
-        /// [cannot write a table](../guide/read-models.md#when-a-read-model-fails) that a peer can write.
-        /// Or it [builds](../guide/reading.md#adding-or-changing-an-index) the indexes of an aggregate, or
-        /// [cannot write](../guide/reading.md#adding-or-changing-an-index) them.
+        /// It is 10 s behind the cluster, [cannot write a table](../guide/read-models.md#when-a-read-model-fails), or
+        /// its [indexes](../guide/reading.md#adding-or-changing-an-index) are being built or cannot be written.
         NodeBehind = "node-behind" (), Problem, "{node} has not caught up";
         /// Another process has taken its name, or its journal
         /// [does not continue its backups](backup.md#when-a-node-refuses-to-serve).
@@ -39,128 +37,116 @@ findings! {
     NeedsOperator, "critical" {
         /// Less than 256 MiB are [free](monitor.md#disk-space).
         DiskSpaceLow = "disk-space-low" (), Problem, "Disk space is low on {node}";
-        /// A disk is full, slow or corrupt, the archive has lost its segments, the history cannot be compressed, old
-        /// checkpoints, segments or backups cannot be removed (backups: for two days after the last attempt), the store
-        /// is nearly full, or a node of the application runs on another journal.
+        /// A disk or the store is full, slow or corrupt, files cannot be archived, compressed or removed, or another
+        /// node runs on a different journal.
         JournalDegraded = "journal-degraded" (), Problem, "The journal needs care on {node}";
-        /// A member of a Raft cluster has been unreachable for a minute. Nodes with operator routes report it.
+        /// The Raft member has been unreachable for a minute.
         MemberUnreachable = "member-unreachable" (pub member), Problem, "{node} cannot reach {member}";
-        /// A fold of the projection [has failed](../guide/read-models.md#when-a-read-model-fails), or the indexes of
-        /// an aggregate [have stopped](../guide/reading.md#when-an-index-method-panics).
+        /// A [projection](../guide/read-models.md#when-a-read-model-fails) or an
+        /// [index](../guide/reading.md#when-an-index-method-panics) has failed.
         ProjectionStopped = "projection-stopped" (pub projection), Problem,
             "The projection {projection} has stopped on {node}";
-        /// Callers [get server errors](dashboard.md#routes-that-fail). `catga performance slow` has the last one.
+        /// Callers [get server errors](dashboard.md#routes-that-fail).
         RequestsFailing = "requests-failing" (pub route, pub error, pub release), Problem,
             "{route} fails with {error} on {node}";
-        /// Sagas are [paused](background-work.md#finding-what-needs-you).
+        /// Sagas are [paused](background-work.md#paused-and-stuck-sagas).
         SagasPaused = "sagas-paused" (), Problem, "Sagas are paused";
-        /// Sagas are [stuck](background-work.md#finding-what-needs-you).
+        /// Sagas are [stuck](background-work.md#paused-and-stuck-sagas).
         SagasStuck = "sagas-stuck" (), Problem, "Sagas are stuck";
-        /// The subscriber is [paused](../guide/subscribers.md#paused-subscribers).
+        /// The subscriber is [paused](../reference/commands.md#subscribers).
         SubscriberPaused = "subscriber-paused" (pub subscriber), Problem, "The subscriber {subscriber} is paused";
         /// The table [has stopped](../guide/read-models.md#dead-letters-of-a-table).
         TableStopped = "table-stopped" (pub table), Problem, "The table {table} has stopped on {node}";
     }
 
     NeedsOperator, "warning" {
-        /// [Scheduled backups](backup.md#scheduled-backups) fail or hang, or their directory has only backups of
-        /// other journals.
+        /// [Scheduled backups](backup.md#scheduled-backups) fail or hang.
         BackupsFailing = "backups-failing" (), Problem, "Scheduled backups fail on {node}";
-        /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
-        /// an operator makes a backup.
+        /// The [backup directory](backup.md) was unusable. Repair it, and make a backup.
         BackupsUnusable = "backups-unusable" (), Problem, "No backups can be made on {node}";
         /// Its [circuit breaker](../guide/resilience.md#the-circuit-breaker) is open.
         BreakerOpen = "breaker-open" (pub system), Problem, "Calls of {system} are refused on {node}";
-        /// Its [queue of calls](../guide/resilience.md#the-circuit-breaker) is nearly full.
+        /// Its queue of calls is nearly full.
         CallsWaiting = "calls-waiting" (pub system), Problem, "Calls of {system} wait on {node}";
-        /// The node's certificate for its peers expires soon.
+        /// The certificate for peers expires soon.
         CertificateExpiring = "certificate-expiring" (), Problem, "A certificate expires soon on {node}";
-        /// The node has refused a new certificate for its peers.
+        /// A new certificate for peers was refused.
         CertificateRefused = "certificate-refused" (), Problem, "A certificate was refused on {node}";
         /// Its [checkpoints](../guide/read-models.md#checkpoints) fail.
         CheckpointFailing = "checkpoint-failing" (pub projection), Problem, "Checkpoints of {projection} fail on {node}";
-        /// The members do not confirm the wall clock of this node, which leads or asks for a lease.
+        /// The members do not confirm this node's clock.
         ClockDiffers = "clock-differs" (), Problem, "The members do not confirm the clock of {node}";
-        /// The server cannot read its API keys or token keys, and uses the former ones.
+        /// API keys or token keys are unreadable. The former ones work for an hour.
         CredentialsUnreadable = "credentials-unreadable" (), Problem, "{node} cannot read the keys for authentication";
-        /// This node [cannot write the cursor](../guide/subscribers.md#paused-subscribers) of a subscriber with `each =
-        /// "node"` to its disk.
+        /// Its [cursor](../guide/subscribers.md#paused-subscribers) cannot be written. After a restart, it may repeat
+        /// or miss events.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Problem, "{node} cannot write the cursor of {subscriber}";
         /// The subscriber has [dead letters](background-work.md#dead-letters).
         DeadLetters = "dead-letters" (pub subscriber), Problem, "The subscriber {subscriber} has dead letters";
         /// An [event keeps failing](../guide/subscribers.md#events-that-fail).
         DeliveryFailing = "delivery-failing" (pub subscriber), Problem, "Deliveries to {subscriber} keep failing";
-        /// Timers fire late, since no leader has recorded a [downtime](../guide/jobs.md#clocks).
+        /// Timers fire late after a [downtime](../guide/jobs.md#clocks).
         DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
-        /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
+        /// A changed event waits for an [upgrade](upgrade.md#events-that-change) to end.
         EventSchemaHeld = "event-schema-held" (), Problem, "A changed event waits for the upgrade";
-        /// See [what delays forgetting](../guide/retention.md#forgetting).
+        /// [Forgetting](../guide/retention.md#forgetting) is delayed.
         ForgettingOverdue = "forgetting-overdue" (), Problem, "Forgetting is overdue";
         /// No running node has this [handler](backends.md#balanced-execution).
         HandlerMissing = "handler-missing" (pub command), Problem, "No node has a handler for {command}";
-        /// The server has refused new files for HTTPS, and uses its former certificate.
+        /// New files for HTTPS were refused.
         HttpsFilesRefused = "https-files-refused" (), Problem, "The files for HTTPS were refused on {node}";
-        /// The application does not export the message, or not in
-        /// [this version](../guide/microservices.md#change-a-contract). One that is down is `work-failing`.
+        /// The application does not export [this version](../guide/microservices.md#change-a-contract) of the message.
         ImportMismatch = "import-mismatch" (pub application, message), Problem, "{application} lacks an imported message";
-        /// The application has [lost its journal](../guide/microservices.md#restore-one-application), which was in
-        /// memory.
+        /// The application has [lost its in-memory journal](../guide/microservices.md#restore-one-application).
         ImportRestarted = "import-restarted" (pub application), Day, "{application} has lost its journal";
         /// The application has [another journal](../guide/microservices.md#restore-one-application) than before.
         ImportRestored = "import-restored" (pub application), Problem, "{application} was restored";
-        /// [Several journals](../guide/microservices.md#connect-the-applications) have answered for it in turn, so a
-        /// command may take effect twice.
+        /// [Several journals](../guide/microservices.md#connect-the-applications) answer for it, so a command may
+        /// commit twice.
         ImportSeveralJournals = "import-several-journals" (pub application), Day, "{application} has several journals";
-        /// The node was started with [`CATGA_HOLD_JOBS`](#a-job-that-ends-the-process).
+        /// [`CATGA_HOLD_JOBS`](#a-job-that-ends-the-process) is set.
         JobsHeld = "jobs-held" (), Process, "Background work is held on {node}";
-        /// A holder of [leases](../guide/leases.md#when-a-lease-passes-on) has a `limits.lease_time` of more
-        /// than ten minutes.
+        /// A holder's `limits.lease_time` exceeds ten minutes.
         LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
-        /// The process has 80 % of the [memory](monitor.md#memory) of its container or machine.
+        /// The process uses 80 % of the [memory](monitor.md#memory).
         MemoryLow = "memory-low" (), Problem, "Memory is low on {node}";
-        /// A table or queue has reached 80 % of its [limit](../reference/limits.md).
+        /// 80 % of a [limit](../reference/limits.md) is used.
         NearlyFull = "nearly-full" (pub what), Problem, "The limit of {what} is nearly reached on {node}";
-        /// This build [cannot run](background-work.md#finding-what-needs-you) some open sagas or jobs.
+        /// This build [cannot run](background-work.md#before-a-release) some open sagas or jobs.
         RehearsalFailed = "rehearsal-failed" (), Problem, "The build of {node} cannot run some open sagas or jobs";
-        /// The journal or its database has gone back, and its background work is
-        /// [held](background-work.md#finding-what-needs-you).
+        /// Background work is [held after a restore](background-work.md#after-a-restore).
         RestoredJobsHeld = "restored-jobs-held" (), Problem, "Background work is held until an operator resumes it";
         /// No running node has this [saga](backends.md#balanced-execution).
         SagaMissing = "saga-missing" (), Problem, "No node has the code of a saga";
         /// An [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) is overdue.
         ScheduleOverdue = "schedule-overdue" (schedule), Problem, "The schedule {schedule} is overdue";
-        /// The saga of its last [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) has not succeeded.
+        /// The saga of its last occurrence has not succeeded.
         ScheduleRejected = "schedule-rejected" (schedule), Problem, "The last occurrence of a schedule has failed";
-        /// The journal has [schedules](background-work.md#finding-what-needs-you) that the leader lacks.
+        /// The journal has schedules that the leader's build lacks.
         SchedulesUnknown = "schedules-unknown" (), Problem, "The leader lacks some schedules";
-        /// [Jobs](background-work.md#finding-what-needs-you) are dead letters.
+        /// Jobs are [dead letters](background-work.md#dead-letters).
         SendsDead = "sends-dead" (), Problem, "Jobs are dead letters";
-        /// [Jobs](background-work.md#finding-what-needs-you) keep failing.
+        /// Jobs [keep failing](#background-work).
         SendsFailing = "sends-failing" (), Problem, "Jobs keep failing";
-        /// A saga that a job or an inbox began has ended with a fault, as forbidden, or at its deadline. The log names each one.
+        /// A saga that a job or an inbox began has failed. The log names it.
         SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
-        /// [Steps of sagas](background-work.md#finding-what-needs-you) keep failing.
+        /// Steps of sagas [keep failing](#background-work).
         StepsFailing = "steps-failing" (), Problem, "Steps of sagas keep failing";
         /// [Hand it over or remove it](../guide/subscribers.md#renaming-or-removing-a-subscriber).
         SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Problem, "A subscriber has no owner";
         /// The table has [dead letters](../guide/read-models.md#dead-letters-of-a-table).
         TableDeadLetters = "table-dead-letters" (pub table), Problem, "The table {table} has dead letters";
-        /// The table [cannot keep up](../reference/limits.md#tables-that-cannot-keep-up), and has slowed commands for
-        /// 10 s. Or the indexes of an aggregate [lag](../reference/limits.md#tables-that-cannot-keep-up).
+        /// The table [cannot keep up](../reference/limits.md#tables-that-cannot-keep-up), or indexes lag.
         TableSlow = "table-slow" (pub table), Problem, "The table {table} slows all commands";
-        /// A collector is named but [cannot be used](telemetry.md#variables), such as by gRPC in a build without it.
-        /// Correct the variable, or set `OTEL_SDK_DISABLED=true`.
+        /// The collector's [variables](monitor.md#traces) cannot be used.
         TracesOff = "traces-off" (), Process, "Traces are off on {node}";
-        /// The read model [lacks events](../guide/read-models.md#rebuilding-a-read-model), or the indexes of an
-        /// aggregate have [streams that fail](../guide/reading.md#when-an-index-method-panics).
+        /// The read model [lacks events](../guide/read-models.md#when-a-read-model-fails), so its reads fail.
         ViewIncomplete = "view-incomplete" (projection, table), Problem, "A read model lacks events on {node}";
-        /// [Background work](#background-work) keeps failing, such as the
-        /// [saves of indexes](../guide/reading.md#adding-or-changing-an-index).
+        /// [Background work](#background-work) keeps failing.
         WorkFailing = "work-failing" (pub kind, pub name), Problem, "The {kind} {name} keeps failing on {node}";
-        /// This follower has had a schedule, a subscriber, an outbox or an inbox for 2 minutes, and the leader has not
-        /// started it.
+        /// The leader has not started a schedule, subscriber, outbox or inbox of this follower.
         WorkNotStarted = "work-not-started" (pub kind, pub name), Problem, "The leader has not started work of {node}";
-        /// An operator has [paused](background-work.md#pausing-work) this work. Resume it.
+        /// An operator has [paused](background-work.md#pausing-work) this work.
         WorkPaused = "work-paused" (pub kind, pub name), Problem, "An operator has paused the {kind} {name}";
         /// [Background work](#background-work) does not advance.
         WorkStalled = "work-stalled" (pub kind, pub name), Problem, "The {kind} {name} does not advance on {node}";
@@ -169,33 +155,29 @@ findings! {
     NeedsOperator, "info" {
         /// A part of this [module](../guide/modules.md) has a health warning.
         ModuleDegraded = "module-degraded" (pub module), Problem, "The module {module} is degraded on {node}";
-        /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
-        /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`.
+        /// The collector refuses spans, or is unreachable.
         SpansDropped = "spans-dropped" (), Problem, "The collector takes no spans of {node}";
-        /// A new executable [folds all events again](../guide/read-models.md#rebuilding-a-read-model), and the node serves
-        /// the checkpoint or the [former indexes](../guide/reading.md#adding-or-changing-an-index) meanwhile. That ends by
-        /// itself, unless the warning asks for disk space, or names an event that the new code cannot fold.
+        /// A [new executable](../guide/read-models.md#rebuilding-a-read-model) folds all events again. Until it
+        /// succeeds, reads get the former code's results.
         ViewRefolding = "view-refolding" (pub projection), Problem,
             "The projection {projection} is folded again on {node}";
     }
 
     NeedsProgrammer, "warning" {
-        /// A check of `node.register_check` has a bug.
+        /// A check of `node.register_check` has panicked.
         CheckPanicked = "check-panicked" (), Problem, "A health check has panicked on {node}";
-        /// A layer has rotated a cookie at the [recheck of a stream](../guide/authentication.md#your-own-authentication).
+        /// A layer has rotated a cookie at the
+        /// [recheck of a stream](../guide/authentication.md#your-own-authentication).
         CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
-        /// Its checkpoint has [32 MiB or more](../guide/read-models.md#checkpoints). Keep what grows in a table.
+        /// Its checkpoint has [32 MiB or more](../guide/read-models.md#checkpoints).
         ProjectionLarge = "projection-large" (pub projection), Problem, "The projection {projection} is large";
-        /// [Sagas](background-work.md#finding-what-needs-you) are past half of the limits of a run.
+        /// Sagas have reached half of a [limit](../reference/limits.md#jobs-and-sagas).
         SagasLarge = "sagas-large" (), Problem, "Sagas approach the limits of a run";
-        /// The command of an [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) could not be made:
-        /// that crashes the process, or a former release has skipped the occurrence.
+        /// The command of an [occurrence](../guide/jobs.md#a-schedule-for-the-whole-application) could not be created.
         ScheduleSkipped = "schedule-skipped" (schedule), Problem, "A schedule has skipped an occurrence";
-        /// Its folds write [a table of another program](../guide/read-models.md#tables), so a
-        /// rebuild stops it.
+        /// Its folds write [a table of another program](../guide/read-models.md#tables), so a rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
-        /// A rebuild might give another result: another program has changed the table, a dead letter was stored after
-        /// newer events, or an earlier release has left this warning. The read model is served until you
+        /// The read model may be wrong, as after a dead letter was stored out of order. It is served until you
         /// [rebuild or accept it](../guide/read-models.md#rebuilding-a-read-model).
         ViewUnproven = "view-unproven" (projection, table), Problem, "A read model may be wrong on {node}";
     }
