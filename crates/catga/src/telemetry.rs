@@ -1,4 +1,4 @@
-//! Logs, the stages of commands, and traces. `docs/operate/telemetry.md` is the manual.
+//! Logs, the stages of commands, and traces. `docs/operate/monitor.md` is the manual.
 //!
 //! # Spans of a handler
 //!
@@ -29,6 +29,25 @@
 //!
 //! `tracestate` travels with commands, jobs, sagas and calls. Events do not store it, so an outbox does not publish it,
 //! and a subscriber may lack it.
+//!
+//! # Variables
+//!
+//! A node reads OpenTelemetry's standard variables for the
+//! [exporter](https://opentelemetry.io/docs/specs/otel/protocol/exporter/) and the
+//! [SDK](https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/), and those for proxies. It
+//! ignores the variables for propagators, metrics and logs, and does not percent-decode `OTEL_RESOURCE_ATTRIBUTES`.
+//! `http/json` is not supported. If the node cannot use the endpoint, a certificate or `grpc`, it runs without traces,
+//! and has the health warning `traces-off`. Correct the variable, or set `OTEL_SDK_DISABLED=true`.
+//!
+//! # Lost spans
+//!
+//! A node samples up to 200 calls a second, and another 200 requests with a sampled `traceparent`. A collector never
+//! delays a command. Spans wait in a queue of 8,192, and a batch is retried for five minutes, or for
+//! `OTEL_BSP_EXPORT_TIMEOUT`. Spans that do not fit, or whose batch has failed, count in `catga_spans_lost_total`.
+//! Single spans that a collector rejects in a batch do not. For the cause of a "network error", add
+//! `catga_telemetry=debug` to `RUST_LOG`.
+//!
+//! The export is tested against a decoder of OTLP, not against an OpenTelemetry Collector.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
