@@ -1,4 +1,16 @@
 //! One tree of settings from code, `catga.toml` and the environment. `docs/reference/configuration.md` lists the settings.
+//!
+//! Each source overrides those before it: the built-in values, the program's builder and server, [`Loader::set`],
+//! `catga.toml` or the file in `CATGA_CONFIG` (at most 64 KiB), and the environment. A setting changes one option of the
+//! program: with another `issuer`, its `Tokens` keep their audience.
+//!
+//! The variable of `limits.deadline` is `CATGA__LIMITS__DEADLINE` or `Limits__Deadline`. Case, `_` and `-` within a name
+//! do not count. A time is written as `500ms`, `1m 30s` or `24h`, and only short names such as `DRAIN_WAIT` take a
+//! number of seconds. Bytes are written as `4096`, `64KiB` or `1GB`. Files are UTF-8, or UTF-16 with a byte-order mark.
+//!
+//! A program that does not call [`config`](WithConfig::config) applies neither `catga.toml` nor nested variables, so
+//! its server refuses to run with them. `catga::serve` still reads `BACKUP_DIR`, `BACKUP_KEEP` and the short names of
+//! `http`, such as `PORT`.
 
 mod backend;
 #[cfg(feature = "http")]

@@ -233,8 +233,9 @@ fn row_of_manual(setting: &AnySetting) -> String {
     };
     let blank = if it.is_protection || it.kind == ValueKind::Secret { ", never blank" } else { "" };
     let variable = code(if it.variable.starts_with("CATGA__") { "" } else { it.variable });
+    let comma = if variable.is_empty() { "" } else { ", " };
     format!(
-        "| `{}` | {variable} | {kind}{blank} | {} | {} |\n",
+        "| `{}`{comma}{variable} | {kind}{blank} | {} | {} |\n",
         it.path,
         code(it.default),
         it.meaning
@@ -278,7 +279,7 @@ fn backups_are_kept_by_number_or_by_age() {
 
 #[test]
 fn the_manual_has_the_table_of_the_declarations() {
-    const HEAD: &str = "| setting | variable | type | default | meaning |\n|---|---|---|---|---|\n";
+    const HEAD: &str = "| setting, variable | type | default | meaning |\n|---|---|---|---|\n";
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
     let manual = std::fs::read_to_string(path).expect("the manual is readable");
     let (before, rest) = manual.split_once(HEAD).expect("the manual has the head of the table");
