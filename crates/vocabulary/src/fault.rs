@@ -410,6 +410,14 @@ impl Fault {
     }
 
     /// Whether the command was executed.
+    ///
+    /// After a side effect of the handler, a retryable fault, `wrong-version` and `internal` have the outcome `unknown`.
+    /// Over HTTP, rejections and other faults then have it too. Side effects are a command that may have been executed,
+    /// the start or a change of a saga, a change of a job, an appended or published event, and a call under a resilience
+    /// policy.
+    ///
+    /// The node does not see what a handler does with its own client or in a task that it spawns, an operation on a
+    /// lease or a person, or what a handler on another node does outside its `Tx`.
     pub fn outcome(&self) -> Outcome {
         self.0.outcome
     }
@@ -475,6 +483,9 @@ impl Fault {
     }
 
     /// True if a retry with the same id may succeed.
+    ///
+    /// Over HTTP, a fault of unknown outcome is `retryable` only if the request had an `Idempotency-Key` and the handler
+    /// takes a `Tx` or a `Saga`. Otherwise the retry would be a second command.
     pub fn is_retryable(&self) -> bool {
         matches!(
             self.kind(),
