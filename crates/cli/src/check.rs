@@ -1,4 +1,17 @@
 //! The command `check`: tries this build on a copy of a backup, a stopped node or a running cluster.
+//!
+//! It restores a private copy, and runs the start on it up to the point where the node would begin to work. The start
+//! stops at the first stage that refuses, so a repair may reveal further refusals. An interrupted check leaves
+//! `catga-check-*` in the directory for temporary files. What it cannot see:
+//!
+//! - It only reads PostgreSQL. It refuses a table there whose schema has changed without its version, but tries no
+//!   statement of that table, and does not compare its rows.
+//! - A backup has no cursors of subscribers with `each = "node"`. So it compares their names with those of the last
+//!   release, and foresees no pause of them.
+//! - It skips the jobs of another program on the journal, if the two share no handler, read model or subscriber.
+//!   Otherwise each reports the jobs of the other as stuck.
+//! - It asks no other application, so it only warns of a new event type of an import.
+//! - Events do not show which tags, leases, named jobs and ids a handler has used, so it does not check their shards.
 
 mod download;
 mod scratch;
