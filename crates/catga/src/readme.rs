@@ -22,7 +22,6 @@ macro_rules! pages {
 
 pages! {
     Readme: "README.md",
-    FirstService: "docs/start/first-service.md",
     Concepts: "docs/start/concepts.md",
     TutorialCommands: "docs/tutorial/1-commands.md",
     TutorialQueries: "docs/tutorial/2-queries.md",
