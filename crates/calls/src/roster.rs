@@ -1,4 +1,6 @@
 //! Tracks which nodes of a callee answer: decides when to ping them, and which node gets the next call.
+//!
+//! Over HTTP the ping is `GET /livez`. A single URL gets none, so a load balancer must check its nodes itself.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,6 +19,8 @@
 //! The key of the CA is needed only while nodes join. While nodes trust two CAs, create a token with only the signing
 //! one, and add the other to the new node's `ca.pem` by hand.
 //!
+//! Certificates are not renewed automatically, since that would keep the key of the CA on nodes for years.
+//!
 //! ```no_run
 //! use catga::enrolment::Enrolment;
 //! use catga::prelude::*;

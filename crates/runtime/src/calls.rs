@@ -3,7 +3,7 @@
 //! A call is one of three things: a *direct* command or query, whose answer the calling code awaits; an attempt at a
 //! *work item*, which is a job or a saga step; or one of Catga's built-in queries. A call is repeated until it is
 //! answered or its time runs out. The module `applications` builds imports and exports on top of this one, and
-//! `docs/internals/calls.md` has the design.
+//! `docs/internals/scheduler.md` has the design.
 //!
 //! - [`request`] and [`answer`] define the format of a call, for both sides. [`description`] and [`decryption`] define
 //!   the formats of two built-in queries.

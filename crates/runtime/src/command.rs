@@ -1,7 +1,7 @@
 //! The path of a command whose handler takes a `Tx`, from the call to the recorded answer.
 //!
-//! This module is the kernel of the runtime: only it turns a `Tx` into an effect. `docs/internals/command.md` has a
-//! diagram of the path. Read it in this order:
+//! This module is the kernel of the runtime: only it turns a `Tx` into an effect. `docs/internals/command.md` follows
+//! a request along the path. Read this module in this order:
 //!
 //! 1. [`durable`] takes the call, and runs the handler again after each conflict.
 //! 2. [`admission`] gives the command an id and a deadline, or sheds it under overload. It also recognizes retries.

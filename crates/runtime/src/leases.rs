@@ -23,8 +23,8 @@
 //! - [`turns`]: keeps one process from winning a contended lease every time.
 //! - [`expiry`]: the task that ends the leases of processes that no longer renew them.
 //!
-//! The record of a lease is defined in [`crate::command::leases`], since commands check it. `docs/internals/leases.md`
-//! gives the reasons for the design.
+//! The record of a lease is defined in [`crate::command::leases`], since commands check it.
+//! `docs/internals/scheduler.md` gives the reasons for the design.
 
 mod expiry;
 mod holder;

@@ -3,6 +3,9 @@
 //! The chain does not depend on cuts: a node whose next place is missing fetches a snapshot. The rules here keep the
 //! state on at least two disks, of which one may be a backup, and ensure that members need no snapshot. Cuts behind a
 //! [checkpoint in the store](crate::stored_checkpoint) have rules of their own.
+//!
+//! Without a running peer, the leader also keeps the window of its last backup, for a refill. A node with
+//! `journal.checkpoint_in_database` reports no place for `journal.cut_log`, so an older leader never cuts.
 
 use std::sync::atomic::Ordering;
 

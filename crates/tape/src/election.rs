@@ -1,5 +1,8 @@
 //! Decides when this node claims the leadership. Only the store's compare-and-set decides whether
 //! the claim counts.
+//!
+//! A new leader counts as gone only after it has answered once. A leader that has waited for the store for a third of
+//! `answer_timeout` no longer answers as leader.
 
 pub(crate) mod unreached;
 

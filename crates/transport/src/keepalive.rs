@@ -1,3 +1,6 @@
+//! Pings a silent peer. Each end states its timeout in the handshake, and the pings follow the shorter one. So members
+//! can have different timeouts during a rollout.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,3 +1,5 @@
+//! Replaces connections. With mutual TLS that happens hourly, and the accepting node closes one at twice that age.
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -5,6 +5,9 @@
 //! node waits and does not exit: a peer or a server may still return with the journal.
 //!
 //! The runtime compares a journal that exists with the same [`Survey`].
+//!
+//! In a new cluster, the member with the lowest name decides, and no message between members mentions the gate. A
+//! waiting member already has an identity, which a restore replaces if the directory has no other data.
 
 use std::path::Path;
 use std::pin::pin;

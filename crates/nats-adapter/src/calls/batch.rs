@@ -2,7 +2,9 @@
 //!
 //! A callee offers batches for each subject separately, since a handler without a `Tx` accepts none. The rest of the
 //! transport sees only single requests and responses. Batching is below the port, which has one response for each
-//! request: above it, a batch would wait for its slowest call. `docs/internals/calls.md` has the rules.
+//! request: above it, a batch would wait for its slowest call.
+//!
+//! A message for each call would cost more than its command. The offer is the header `Catga-Batch: 1`.
 
 mod callee;
 mod caller;

@@ -2,6 +2,8 @@
 //!
 //! A removed node receives no entries, so it does not learn of its removal. Each node therefore
 //! asks the leader regularly.
+//!
+//! If the entry that added a node was never committed, the node counts as new instead of removed.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Balanced execution: any node runs handlers, and the leader only orders their effects, by appending them to the log.
 //!
 //! Balanced nodes may have different services. So each node tells its peers what it can run, and all nodes derive from
-//! these announcements where each subscriber and each work item runs. `docs/internals/balanced.md` describes the path
+//! these announcements where each subscriber and each work item runs. `docs/internals/command.md` describes the path
 //! of a command.
 //!
 //! Twice a second, each balanced node exchanges announcements with every other member. A peer that does not respond is

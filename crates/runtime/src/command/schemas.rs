@@ -7,6 +7,8 @@
 //! [`CommandSchemas`] has the schemas of one command and its reply, and also compares a stored command with a new one.
 //! It also finds a value that this build would drop, such as a field that a newer release has added.
 //! [`payload_schemas`] upcasts either kind of payload.
+//!
+//! A command from a peer of the same build, or a job with the session of this process, is not compared.
 
 mod payload_schemas;
 

@@ -10,6 +10,9 @@
 //! - [`lanes`] queues the due pointers, in one *lane* for each key, and chooses the next job to run.
 //! - [`dispatcher`] starts the worker of the chosen job, and waits for its end.
 //! - [`place`] records that an open saga still counts against the limit of the job that began it.
+//!
+//! A range of pointers for each key would take less memory, but each key would read the pointers of all others. Queues
+//! in the journal would cost an effect for each timer and retry.
 
 mod dispatcher;
 mod lanes;

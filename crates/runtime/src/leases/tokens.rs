@@ -9,6 +9,8 @@
 //!
 //! A journal may also go back unnoticed, as with a snapshot of its volumes. Each node then has a new process or a new
 //! leader. So a node's first grant after either always takes the clock.
+//!
+//! Tokens do not outrun the wall time, since a journal has fewer than one effect each microsecond.
 
 use std::time::Duration;
 

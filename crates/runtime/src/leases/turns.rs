@@ -7,6 +7,8 @@
 //!   chances.
 //!
 //! Each process applies the rules on its own. Nothing about turns is recorded.
+//!
+//! A queue in the journal would be fairer, but each waiter would have to renew its place.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

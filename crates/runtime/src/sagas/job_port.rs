@@ -1,7 +1,7 @@
 //! The trait through which sagas use jobs and schedules.
 //!
-//! A job can begin a saga, so the module `sends` imports `sagas`. But sagas also need jobs, as when a compensation is
-//! repeated a day later. To avoid a cycle of imports, `sagas` defines [`JobPort`], and `sends` implements it.
+//! A job can begin a saga, so the module `jobs` imports `sagas`. But sagas also need jobs, as when a compensation is
+//! repeated a day later. To avoid a cycle of imports, `sagas` defines [`JobPort`], and `jobs` implements it.
 
 use catga_host::BoxFuture;
 use catga_vocabulary::Fault;

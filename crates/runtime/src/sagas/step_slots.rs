@@ -5,6 +5,8 @@
 //! afterwards: it may hold a connection that the steps in the slots wait for.
 //!
 //! The slots of one saga are interchangeable, and belong to the task of its worker, which polls all its steps.
+//!
+//! A limit of workers would not limit parallel steps, and sagas that call each other could take all workers.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -10,6 +10,8 @@
 //! 3. The timers that were set up to that reading are then due earlier by this difference.
 //!
 //! The stored timers are not rewritten. [`uncounted`] warns if a downtime was not recorded.
+//!
+//! Advancing journal time would be simpler, but would let a wrong wall clock expire idempotency keys and forget events.
 
 mod uncounted;
 

@@ -2,6 +2,9 @@
 //!
 //! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/NAME`. `TIME` is the due time in milliseconds, as 16 hexadecimal
 //! digits, so the journal lists the pointers of one kind and clock in the order in which they become due.
+//!
+//! The clock is `ready`, `timer` (journal time) or `date`. A `ready` pointer is always due, because a follower's
+//! journal time is not exact. Jobs and sagas are different kinds, so that a backlog of one does not hold up the other.
 
 use std::fmt::Write;
 

@@ -19,6 +19,9 @@
 //! A parked item does not count against its concurrency limit, so the other items of its key go on to other callees. It
 //! takes its place in the limit again when it gets a slot. If the key has no room then, the item returns to the
 //! limiter.
+//!
+//! A backlog for each callee would take less memory. But a pointer does not name its callee, and a saga has another one
+//! at each step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -16,6 +16,8 @@
 //! A backup is a snapshot for another node: a [manifest](super::Manifest) and its pieces. Sealed
 //! history segments never change, so backups share them, and each copies only new pieces. A file is
 //! trusted only after its length and hash were verified. A corrupt one is copied again.
+//!
+//! The state of the engine is cut into pieces by its content, since each message moves its queue of recent messages.
 
 mod add;
 mod ancestry;

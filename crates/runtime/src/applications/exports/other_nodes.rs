@@ -5,6 +5,8 @@
 //! only frozen or cut off, two attempts overlap, as they do after a failover within one application.
 //!
 //! A journal may have locks of attempts under `KEY/turn/N`. They are ignored.
+//!
+//! Such a lock would make each step of a dead node wait until it expires, and would still not stop a frozen node.
 
 use std::time::Duration;
 

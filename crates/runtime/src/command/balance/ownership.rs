@@ -5,6 +5,9 @@
 //! announcements in which its peers list what they can run. Until all nodes have the same announcements, two of them
 //! may claim the same workload. That is safe: each effect of a workload has the condition that its cursor or record is
 //! unchanged, so only one of two competing effects counts.
+//!
+//! A node whose journal is unavailable announces and owns nothing. The census of jobs, engine versions and sessions
+//! stay with the leader.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -12,6 +12,9 @@
 //! 4. [`recording`] adds the entries to the effects that need them, and records the release.
 //! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream.
 //! 6. [`added_tags`] serves the readers of a tag that earlier events lack.
+//!
+//! Before a journal had a catalog, a type read its former names and versions in any aggregate. So a start without a
+//! catalog searches the history for events that a type of the builder would skip.
 
 mod added_tags;
 mod comparison;

@@ -3,6 +3,10 @@
 //! After a rollback, or beside a newer node, the journal may have events with a field that this release lacks. Each
 //! type is compared with the entries of its names at its first use, and when the catalog grows. If all of them fit, no
 //! payload is looked at. Otherwise the type is a *misfit*, and a reader fails at the first value that it would drop.
+//!
+//! The node does not know the type with which a program decodes an event from `node.events()`, or decrypts a
+//! `Personal`. So it passes on the names and fields that any of its types would drop, and the decoding checks those. A
+//! copy from another application has no entry of its writer, so each one is checked.
 
 use std::any::TypeId;
 use std::collections::BTreeSet;
