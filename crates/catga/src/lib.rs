@@ -8,7 +8,7 @@
 //! - A deployment answers a command once it would survive a power failure, or it does not start.
 //! - A read at any node shows each acknowledged write. A transaction commits only if what it has read is unchanged.
 //! - A server does not listen beyond loopback until the program says who may call. No caller gets the answer of another,
-//!   and no tenant the data of another.
+//!   and no tenant the streams of another.
 //! - A release that would misread stored events or jobs does not start.
 //!
 //! ```
