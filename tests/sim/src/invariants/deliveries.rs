@@ -30,12 +30,12 @@ pub(crate) fn missing_receipt(history: &History, receipts: &BTreeSet<u64>) -> Op
     })
 }
 
-/// Checks that each delivery to `reader` has an event. The first ones are in the order of each stream if it
-/// `is_ordered`, and there is no other one unless it `may_repeat`.
+/// Checks that each delivery to `reader` has an event. The first ones are in the order of each stream, and
+/// there is no other one unless it `may_repeat`.
 pub(crate) fn check_delivery_order(
     history: &History,
     (reader, delivered): (&str, &[u64]),
-    (is_ordered, may_repeat): (bool, bool),
+    may_repeat: bool,
     coverage: &mut Coverage,
 ) -> Result<(), Violation> {
     let places = history.changes().enumerate().map(|(place, it)| (it.token, (it.account, place)));
@@ -46,7 +46,7 @@ pub(crate) fn check_delivery_order(
         let broken = |why| Err(Invariant::Deliveries.broken(format!("{reader} got {token} {why}")));
         let Some(&(account, place)) = places.get(token) else { return broken("without an event") };
         match seen.insert(token) {
-            true if is_ordered && last_places.insert(account, place) > Some(place) => {
+            true if last_places.insert(account, place) > Some(place) => {
                 return broken("too late");
             }
             false if !may_repeat => return broken("twice"),

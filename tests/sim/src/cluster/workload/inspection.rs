@@ -234,8 +234,6 @@ impl Inspection<'_> {
     fn readers(&self) -> Vec<Reader> {
         let (world, mut readers) = (self.run.world(), Vec::new());
         let is_first_journal = self.restored_ms().is_none();
-        // A hand-over brings earlier events.
-        let is_ordered = !world.has(Feature::Releases);
         let reader = |name: &str, tokens| Reader::new(name.to_owned(), tokens);
         if world.has(Feature::Subscribers) {
             let history = world.history.lock();
@@ -244,7 +242,7 @@ impl Inspection<'_> {
                 _ => None,
             });
             let tally = reader("the tally", tallied.collect());
-            readers.push(Reader { may_repeat: false, is_ordered, ..tally });
+            readers.push(Reader { may_repeat: false, ..tally });
             for machine in self.run.simulation.machines_in_use() {
                 let cached = world.caches.lock().get(&machine.number).cloned().unwrap_or_default();
                 let may_miss = began_empty(self.run, machine, self.phase);
@@ -253,8 +251,7 @@ impl Inspection<'_> {
             }
         }
         if world.has(Feature::Subscribers) && is_first_journal {
-            let mails = reader("the mailer", world.mails.lock().clone());
-            readers.push(Reader { is_ordered, ..mails });
+            readers.push(reader("the mailer", world.mails.lock().clone()));
         }
         if world.has(Feature::Bridges) && is_first_journal {
             #[derive(Deserialize)]
@@ -278,13 +275,8 @@ impl Inspection<'_> {
         check_model(&history, &self.answers.requests, &mut coverage)?;
         check_refunds(&history, &mut coverage)?;
         check_appends(&history, &self.answers.appends, self.kept(), &mut coverage)?;
-        for Reader { name, tokens, may_repeat, is_ordered, .. } in &readers {
-            check_delivery_order(
-                &history,
-                (name, tokens),
-                (*is_ordered, *may_repeat),
-                &mut coverage,
-            )?;
+        for Reader { name, tokens, may_repeat, .. } in &readers {
+            check_delivery_order(&history, (name, tokens), *may_repeat, &mut coverage)?;
         }
         let led = simulation.machines.iter().flat_map(|it| it.led_from_restart_ms.lock().clone());
         let restarts: Vec<_> = led.collect();
@@ -353,12 +345,11 @@ struct Reader {
     /// It may lack events that were forgotten.
     may_miss: bool,
     may_repeat: bool,
-    is_ordered: bool,
 }
 
 impl Reader {
     fn new(name: String, tokens: Vec<u64>) -> Self {
-        Self { name, tokens, may_miss: false, may_repeat: true, is_ordered: true }
+        Self { name, tokens, may_miss: false, may_repeat: true }
     }
 }
 
