@@ -73,9 +73,8 @@ pub(crate) fn check_model(
     Ok(())
 }
 
-/// Checks that the account of each refused change had a state that calls for the refusal, within the span of its request.
-///
-/// A refusal of a name is not checked.
+/// Checks that the account or the name of each refused request had a state that calls for the refusal, within the span
+/// of the request.
 pub(crate) fn check_refusals(
     history: &History,
     answered: &[(Request, Response)],
@@ -83,20 +82,20 @@ pub(crate) fn check_refusals(
     coverage: &mut Coverage,
 ) -> Result<(), Violation> {
     for (request, response) in answered {
-        let (Request::Change(asked), Response::Refused(refused)) = (request, response) else {
+        let (Some(token), Response::Refused(refused)) = (request.token(), response) else {
             continue;
         };
-        let (span, mut model, mut is_right) = (&spans[&asked.token], Model::default(), false);
+        let (span, mut model, mut is_right) = (&spans[&token], Model::default(), false);
         let mut last = Offset::ZERO;
         for entry in history.entries().take_while(|entry| entry.offset <= *span.end()) {
             // Only states between effects are visible.
             if std::mem::replace(&mut last, entry.offset) < entry.offset {
-                is_right |= entry.offset > *span.start() && model.refuses(asked) == Some(refused);
+                is_right |= entry.offset > *span.start() && model.refuses(request) == Some(refused);
             }
             model.apply(&entry.what);
         }
         coverage.evaluated.count(Invariant::Replies);
-        if !is_right && model.refuses(asked) != Some(refused) {
+        if !is_right && model.refuses(request) != Some(refused) {
             let what = format!("no state in {span:?} explains {response:?} for {request:?}");
             return Err(Invariant::Replies.broken(what));
         }
@@ -112,7 +111,17 @@ struct Model {
 }
 
 impl Model {
-    fn refuses(&self, asked: &ChangeAccount) -> Option<&'static Refused> {
+    fn refuses(&self, request: &Request) -> Option<&'static Refused> {
+        match request {
+            Request::Change(asked) => self.refuses_change(asked),
+            Request::Toggle(asked) if self.taken.contains(&asked.name) == asked.takes => {
+                Some(&Refused::Unchanged)
+            }
+            _ => None,
+        }
+    }
+
+    fn refuses_change(&self, asked: &ChangeAccount) -> Option<&'static Refused> {
         match (asked.change, self.balances.get(&asked.account)) {
             _ if self.closed.contains(&asked.account) => Some(&Refused::Closed),
             (Change::Carry | Change::Close, None) => Some(&Refused::Closed),
