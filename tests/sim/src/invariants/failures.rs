@@ -68,23 +68,26 @@ pub(crate) fn check_failures(world: &World) -> Result<(), Violation> {
         if is_caused_by_reaction(failure) {
             return broken(format!("a reaction has led to {failure:?}"));
         }
+        if let FailureEvent::Send(failed) = failure
+            && export_of_send(&failed.name).is_none()
+        {
+            continue;
+        }
+        if counts[&failure.id()].events > 1 {
+            return broken(format!("{failure:?} is recorded twice"));
+        }
         let case = match failure {
-            // A hand-over may deliver an event to `mail` again, so only `announce` fails once for each event.
             FailureEvent::Delivery(failed) if failed.subscriber != ANNOUNCE => continue,
             FailureEvent::Delivery(failed) if failed.attempts > announce_attempts_max(world) => {
                 return Err(Invariant::Deliveries.broken(format!("{failed:?} exceeds its policy")));
             }
             FailureEvent::Delivery(_) => Case::ReactionToDelivery,
-            FailureEvent::Send(failed) if export_of_send(&failed.name).is_none() => continue,
             FailureEvent::Send(failed) => match failed.reason {
                 SendFailure::Rejected => Case::ReactionToRejection,
                 SendFailure::Expired => Case::ReactionToExpiry,
                 _ => Case::ReactionToDeadSend,
             },
         };
-        if counts[&failure.id()].events > 1 {
-            return broken(format!("{failure:?} is recorded twice"));
-        }
         world.count(case, 1);
     }
     Ok(())
