@@ -310,9 +310,9 @@ tuple_keys!(A 0, B 1, C 2, D 3);
 
 /// A key and a value that mark events of any stream: `#[event(tag = customer_id)]`.
 ///
-/// A handler that decides from a read model narrows its append condition with `tx.require(tag)`. Its transaction then
-/// conflicts only if an event with the tag is newer than the read model. (Dynamic consistency boundaries: Sara
-/// Pellegrini, "Killing the aggregate", 2023.)
+/// A handler that decides from a read model narrows its append condition with `tx.require(tag)`. Events that have
+/// another value of that tag then cause no conflict. (Dynamic consistency boundaries: Sara Pellegrini, "Killing the
+/// aggregate", 2023.)
 ///
 /// A tag is named after its field. So if another event calls the customer `buyer`, require both tags. Values are
 /// compared exactly: to ignore case, tag a field that has the value in lower case.

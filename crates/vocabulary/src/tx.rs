@@ -369,11 +369,10 @@ impl Tx {
     /// Narrows the condition on the lists and read models that the handler reads to the events with `tag`.
     ///
     /// Without this call, the handler runs again if one of them has missed any event that it folds. Commands that
-    /// record such events then run one after the other. With it, only commands for the same tag do. So tag each event
-    /// that can change the decision.
+    /// record such events then run one after the other. With it, only commands for the same tag do.
     ///
-    /// A tag narrows only the views that fold an event which declares it, and there not the events with other tags. It
-    /// narrows a list only if the name of the index includes that of the tag, and the first `is` has the tag's value.
+    /// A tag narrows only the types of events that declare it: any other event of the view still conflicts. It narrows
+    /// a list only if the name of the index includes that of the tag, and the first `is` has the tag's value.
     /// For a projection or a table, the tag must cover all that the handler reads of it.
     ///
     /// The tag also covers the reads of a task that shares the read models, clients or node handle of the handler's

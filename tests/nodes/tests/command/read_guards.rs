@@ -26,6 +26,14 @@ struct Cleaned {
     seat: u32,
 }
 
+/// It changes the count of a course, and has no tag.
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "seat.moved", stream = Seat, key = seat)]
+struct Moved {
+    seat: u32,
+    course: u32,
+}
+
 /// No view folds it.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "course.filled", stream = Course, key = id, tag = teacher)]
@@ -42,6 +50,10 @@ struct Seat {
 #[aggregate(name = "seat")]
 impl Seat {
     fn booked(&mut self, event: &Booked) {
+        self.course = event.course;
+    }
+
+    fn moved(&mut self, event: &Moved) {
         self.course = event.course;
     }
 
@@ -78,6 +90,10 @@ struct Bookings(Vec<u32>);
 #[projection(name = "bookings", version = 1)]
 impl Bookings {
     fn booked(&mut self, event: &Booked) {
+        self.0.push(event.course);
+    }
+
+    fn moved(&mut self, event: &Moved) {
         self.0.push(event.course);
     }
 
@@ -347,6 +363,23 @@ fn a_tag_that_cannot_guard_the_decision_does_not_narrow_the_condition() {
     // The projection folds no event with a teacher, and the commands record nothing for course 2.
     for tag in ["course/1", "teacher/8", "course/2"] {
         assert_eq!(race(Book::by(Reading::Projection).requiring(tag)), 3, "{tag}");
+    }
+}
+
+#[test]
+fn an_event_without_a_tag_conflicts_despite_a_required_tag() {
+    for reading in [Reading::List, Reading::Projection] {
+        run(1, async |host| {
+            let node = school(&Arc::default(), false).host(host).start().await.expect("it starts");
+            let book = Book { places: 1, ..Book::by(reading) }.requiring("course/1");
+            let meanwhile = async {
+                // In virtual time, this is between the handler's read and its commit.
+                tokio::time::sleep(ms(1)).await;
+                node.publish(Moved { seat: 9, course: 1 }).await.expect("published");
+            };
+            let (answer, ()) = tokio::join!(node.send(book).into_future(), meanwhile);
+            assert_eq!(answer, Ok(None), "{reading:?}");
+        });
     }
 }
 

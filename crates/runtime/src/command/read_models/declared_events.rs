@@ -70,7 +70,8 @@ impl DeclaredEvents {
     /// The names of the events that the `required` tags do not guard, for a transaction that records `recorded`.
     ///
     /// These are all names, unless an event declares a required tag. Then two kinds of events are left:
-    /// - Those that have only other tags, since they may have the same value under another name.
+    /// - Those that declare no required tag. A transfer without a tag, or with the tag `buyer`, may concern the same
+    ///   customer.
     /// - Those of the transaction, if it records no required tag, since two such transactions would not conflict.
     pub(super) fn not_narrowed(
         &self,
@@ -84,10 +85,9 @@ impl DeclaredEvents {
         let mut recorded_tags = recorded.iter().flat_map(|event| &event.tags);
         let records_required = recorded_tags.any(|tag| required.contains(tag));
         let is_left = |event: &&EventType| {
-            let is_untagged = event.tags.as_ref().is_some_and(Vec::is_empty);
-            let has_other_tags = !is_untagged && !required.iter().any(|tag| event.declares(tag));
+            let is_covered = required.iter().any(|tag| event.declares(tag));
             let is_recorded = || recorded.iter().any(|own| event.names.contains(&&*own.name));
-            has_other_tags || (!records_required && is_recorded())
+            !is_covered || (!records_required && is_recorded())
         };
         names_of(self.types.iter().filter(is_left))
     }
