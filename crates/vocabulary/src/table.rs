@@ -179,9 +179,9 @@ impl<T: TableProjection> Table<T> {
         Self { guard: None, ..self.clone() }
     }
 
-    /// The same table, which can also be read while its rows lack events: those of dead letters, or those that were
-    /// forgotten before it was rebuilt. Use it for queries where a partial result is better than none. A handler with
-    /// a `Tx` also needs [`unguarded`](Self::unguarded), since no condition covers the missing events.
+    /// The same table, which can also be read while its rows may be wrong or lack events: those of dead letters, or
+    /// those that were forgotten before it was rebuilt. Use it for queries where a partial result is better than none.
+    /// A handler with a `Tx` also needs [`unguarded`](Self::unguarded), since no condition covers the missing events.
     #[must_use]
     pub fn even_if_incomplete(&self) -> Self {
         Self { is_read_incomplete: true, ..self.clone() }

@@ -5,9 +5,8 @@
 //! programmer may have changed a fold without raising the version. The view is then rebuilt. If that rebuild would
 //! lack forgotten events, the start is refused.
 //!
-//! A view that is not rebuilt may get one of two findings:
-//! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them. Its reads then
-//!   fail;
+//! A view that is not rebuilt may get one of two findings, and its reads then fail:
+//! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them;
 //! - `view-unproven`, if it was stored with a [`Doubt`]: a reason why a rebuild might give another state.
 //!
 //! The program can accept a refusal or a finding by its id.
@@ -65,6 +64,9 @@ const VARIABLE: &str = "CATGA_ACCEPT";
 /// excuses only this kind of missing events. Stored proofs contain the text, so it must not change.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
 
+/// What a view with a doubt lacks, in the fault of a read.
+pub(crate) const PROOF_OF_BEING_RIGHT: &str = "a proof that it is right";
+
 /// A function that computes the digest of an encoded state. The digest ignores the order within lists and maps.
 pub(crate) type StateDigest = fn(&[u8]) -> u64;
 
@@ -89,9 +91,12 @@ pub(crate) struct Provenance {
     pub(crate) forgotten: ForgottenEvents,
     /// False if the program declares that the view is complete without forgotten events.
     pub(crate) needs_forgotten: bool,
-    /// A description of the events that the view lacks. Reads fail while it is set. It is stored in the proof, so it
-    /// survives restarts, and only a rebuild clears it.
-    pub(crate) lacks: Arc<OnceLock<String>>,
+    /// Set once the view lacks events or has a doubt, which makes its reads fail. It continues the words "the view
+    /// lacks". Any caller may get the text, so it has no details.
+    pub(crate) flaw: Arc<OnceLock<&'static str>>,
+    /// A description of the events that the view lacks. It is stored in the proof, so it survives restarts, and only a
+    /// rebuild clears it.
+    pub(crate) lacks: OnceLock<String>,
     /// The [key](Doubt::key) of the view's doubt. It is stored in the proof, and lasts until the view is rebuilt or the
     /// program accepts the doubt.
     doubt: Mutex<Option<String>>,
@@ -149,7 +154,8 @@ macro_rules! provenance {
             accept: accepted_ids($view::ACCEPT),
             forgotten: ForgottenEvents::of(&categories.0.iter().copied().collect::<Vec<_>>()),
             needs_forgotten: $view::NEEDS_FORGOTTEN,
-            lacks: Arc::default(),
+            flaw: Arc::default(),
+            lacks: OnceLock::new(),
             doubt: Mutex::default(),
             waived_lack: OnceLock::new(),
             excused_upto: AtomicU64::new(0),
@@ -504,6 +510,7 @@ impl Provenance {
         }
         // The first reason is kept.
         let _ = self.lacks.set(what);
+        let _ = self.flaw.set("events");
     }
 
     /// Replaces the view's doubt by the one with this [key](Doubt::key). Does nothing if the program accepts the new
@@ -513,7 +520,26 @@ impl Provenance {
         if doubt.as_ref() != Some(&key) && !self.accepts(&key) {
             tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {key}");
             *doubt = Some(key);
+            let _ = self.flaw.set(PROOF_OF_BEING_RIGHT);
         }
+    }
+
+    /// Makes reads fail, since this executable cannot fold the view's events again. Returns the finding, or `None` if
+    /// the program accepts that.
+    ///
+    /// The doubt is not stored: each start finds it again, and a rollback must find no trace of it.
+    pub(crate) fn set_cannot_refold(&self, error: &Fault) -> Option<Finding> {
+        let key = Doubt::CannotRefold.key();
+        if self.accepts(&key) {
+            return None;
+        }
+        let _ = self.flaw.set(PROOF_OF_BEING_RIGHT);
+
+        let accept = how_to_accept(&self.id_of(&key));
+        let text = format!(
+            "{self} may be wrong, so its reads fail: {key}: {error}. Deploy a correction. If it is right, {accept}"
+        );
+        Some(FindingCode::ViewUnproven.finding(text).with(self.kind, self.name))
     }
 
     /// Returns the digest function with which to compare the view and a rebuild from the events that are not forgotten.
@@ -561,8 +587,8 @@ impl Provenance {
         let Some(key) = self.doubt.lock().clone() else { return };
         let accept = how_to_accept(&self.id_of(&key));
         let text = format!(
-            "{kind} `{name}` may be wrong: {key}. The next start rebuilds it, unless that would lack forgotten \
-             events. If it is right, {accept}"
+            "{kind} `{name}` may be wrong, so its reads fail: {key}. The next start rebuilds it, unless that would \
+             lack forgotten events. If it is right, {accept}"
         );
         found.push(FindingCode::ViewUnproven.finding(text).with(kind, name));
     }

@@ -107,9 +107,9 @@ impl<P: Projection> View<P> {
         Self { guard: None, ..self.clone() }
     }
 
-    /// The same view, which can also be read while the projection lacks events, such as those that were forgotten
-    /// before it was rebuilt. Use it for queries where a partial result is better than none. A handler with a `Tx` also
-    /// needs [`unguarded`](Self::unguarded), since no condition covers the missing events.
+    /// The same view, which can also be read while the projection may be wrong or lacks events, such as those that were
+    /// forgotten before it was rebuilt. Use it for queries where a partial result is better than none. A handler with a
+    /// `Tx` also needs [`unguarded`](Self::unguarded), since no condition covers the missing events.
     #[must_use]
     pub fn even_if_incomplete(&self) -> Self {
         Self { is_read_incomplete: true, ..self.clone() }
@@ -145,8 +145,10 @@ impl<P: Projection> View<P> {
             Some(state) if cell.is_whole() => state,
             _ => return Err(cell.unreadable()),
         };
-        if cell.lacks.get().is_some() && !self.is_read_incomplete {
-            return Err(Fault::incomplete(format_args!("projection `{}` lacks events", P::NAME)));
+        if let Some(what) = cell.flaw.get()
+            && !self.is_read_incomplete
+        {
+            return Err(Fault::incomplete(format_args!("projection `{}` lacks {what}", P::NAME)));
         }
         self.noted_as.note_read();
         if let Some(guard) = self.guard {
@@ -185,8 +187,8 @@ pub struct ViewCell<P> {
     is_stalled: AtomicBool,
     /// Set when a fold has panicked or failed, until the process ends.
     quarantined: OnceLock<Quarantined>,
-    /// Describes the events that the state lacks, once the runtime knows of any.
-    lacks: Arc<OnceLock<String>>,
+    /// What the state lacks, such as "events", once the runtime knows that it is incomplete or may be wrong.
+    flaw: Arc<OnceLock<&'static str>>,
 }
 
 // A state that a panic has left half folded is never read.
@@ -202,14 +204,14 @@ impl<P: Projection> ViewCell<P> {
             is_folding: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
             quarantined: OnceLock::new(),
-            lacks: Arc::default(),
+            flaw: Arc::default(),
         }
     }
 
-    /// Where the runtime describes the events that the state lacks. Reads fail once it is set.
+    /// Where the runtime says what the state lacks. Reads fail once it is set.
     #[doc(hidden)]
-    pub fn lacks(&self) -> Arc<OnceLock<String>> {
-        Arc::clone(&self.lacks)
+    pub fn flaw(&self) -> Arc<OnceLock<&'static str>> {
+        Arc::clone(&self.flaw)
     }
 
     /// None if a fold does not return. Otherwise each read would block one more thread of the node for good.

@@ -237,16 +237,21 @@ fn another_executable_folds_a_projection_again_once() {
 }
 
 #[test]
-fn a_view_that_another_executable_cannot_fold_again_is_a_finding() {
+fn a_view_that_another_executable_cannot_fold_again_fails_its_reads_until_a_rollback() {
     run(1, async |host| {
-        for (build, fee, expected) in [(1, 0, vec![]), (2, u64::MAX, vec!["view-refolding"])] {
+        for (round, (build, fee)) in [(1, 0), (2, u64::MAX), (1, 0)].into_iter().enumerate() {
             host.set_build_id(build);
             RARE_FEE.set(fee);
             let (node, _) = start(&host, Catga::builder()).await;
-            for case in [Case::Usual; 40].into_iter().chain([Case::Rare]).filter(|_| build == 1) {
+            for case in [Case::Usual; 40].into_iter().chain([Case::Rare]).filter(|_| round == 0) {
                 node.send(File(case)).await.expect("filed");
             }
-            assert_eq!((node.ask(GetFees {}).await, codes(&node)), (Ok(40), expected));
+            let fees = node.ask(GetFees {}).await.map_err(|it| it.fault().map(Fault::code));
+            let expected = match build {
+                1 => (Ok(40), vec![]),
+                _ => (Err(Some(FaultCode::ProjectionQuarantined)), vec!["view-unproven"]),
+            };
+            assert_eq!((fees, codes(&node)), expected);
             node.shutdown().await;
         }
     });

@@ -315,6 +315,26 @@ async fn a_start_folds_only_what_came_since_and_a_lost_file_is_made_again() {
     assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 2, 3)]));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_that_another_program_has_changed_fails_its_reads() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(dir.path()).await;
+    sell(&node, "tea", &[1]).await;
+    node.shutdown().await;
+
+    let file = std::fs::read_dir(dir.path().join("tables")).expect("a directory").next();
+    let file = file.expect("a file").expect("readable").path();
+    let changed = rusqlite::Connection::open(file).expect("a database");
+    let sql = "create unique index prices on sales (cents); delete from catga_checksum";
+    changed.execute_batch(sql).expect("changed");
+    drop(changed);
+
+    let node = start(dir.path()).await;
+    wait_until("it is noticed", || dead_letters::findings(&node) == ["view-unproven"]).await;
+    dead_letters::assert_reads_fail_as_unproven(&node).await;
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("tea", 1, 1)]));
+}
+
 /// The next version of `Sales`, which rejects prices below zero.
 struct SalesV2;
 

@@ -177,7 +177,7 @@ findings! {
         ScheduleSkipped = "schedule-skipped" (schedule), Problem, "A schedule has skipped an occurrence";
         /// Its folds write [a table of another program](../guide/read-models.md#tables), so a rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
-        /// The read model may be wrong, as after a dead letter was stored out of order. It is served until you
+        /// The read model may be wrong, as after a dead letter was stored out of order. Its reads fail until you
         /// [rebuild or accept it](../guide/read-models.md#rebuilding-a-read-model).
         ViewUnproven = "view-unproven" (projection, table), Problem, "A read model may be wrong on {node}";
     }

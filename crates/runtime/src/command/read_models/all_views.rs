@@ -34,8 +34,8 @@ pub(crate) struct KnownView {
     pub(crate) events: DeclaredEvents,
     /// How far it has folded. `None` if each read first waits for the view to catch up.
     pub(crate) folded: Option<Arc<Watermark>>,
-    /// Set to an explanation once the view is known to lack events that the journal has forgotten.
-    pub(crate) lacks: Arc<OnceLock<String>>,
+    /// Set once the view is known to lack events, or may be wrong.
+    pub(crate) flaw: Arc<OnceLock<&'static str>>,
     /// `None` unless it is a table.
     pub(crate) gaps: Option<Arc<dyn Gaps>>,
 }

@@ -103,7 +103,7 @@ impl AllViews {
         let mut watermarks = Vec::new();
         for (&number, &after) in &oldest_reads {
             let view = &self.views[number];
-            if view.lacks.get().is_some() {
+            if view.flaw.get().is_some() {
                 staged.fail(incomplete_view(&view.name));
             }
             watermarks.extend(view.folded.clone());
@@ -217,12 +217,12 @@ fn check_tag(commands: &Commands, staged: &Staged, tag: &Tag) -> Result<(), Faul
     Ok(())
 }
 
-/// The fault of a handler with a `Tx` that reads a view which lacks events.
+/// The fault of a handler with a `Tx` that reads a view which lacks events or may be wrong.
 #[cold]
 pub(crate) fn incomplete_view(view: &str) -> Fault {
     let message = format!(
-        "`{view}` lacks events, so no condition can guard a decision by it; `/health` has the reason. If the \
-         decision needs no guard, read through `.unguarded()`"
+        "`{view}` lacks events or may be wrong, so no condition can guard a decision by it; `/health` has the \
+         reason. If the decision needs no guard, read through `.unguarded()`"
     );
     Fault::new(FaultCode::ProjectionQuarantined, message)
 }

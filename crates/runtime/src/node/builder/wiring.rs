@@ -167,7 +167,7 @@ impl Wiring {
                 name: indexing.name.into(),
                 events: DeclaredEvents::of(&[], A::visit_events),
                 folded: None,
-                lacks: Arc::default(),
+                flaw: Arc::default(),
                 gaps: None,
             }));
         }
@@ -197,7 +197,7 @@ impl Wiring {
         let cell = Arc::new(ViewCell::new(P::default()));
         let projector = Projector::new(cell.clone());
         let folded = projector.folded.clone();
-        let lacks = projector.provenance.lacks.clone();
+        let flaw = projector.provenance.flaw.clone();
         self.projectors.push(projector);
 
         self.reach.add_view(&folded);
@@ -206,7 +206,7 @@ impl Wiring {
                 name: P::NAME.into(),
                 events: DeclaredEvents::of(P::EVENTS, P::visit_events),
                 folded: Some(folded.clone()),
-                lacks,
+                flaw,
                 gaps: None,
             }));
         self.shared_views.insert::<P, _>((view.clone(), folded));
@@ -280,7 +280,7 @@ impl Wiring {
             name: T::NAME.into(),
             events: DeclaredEvents::of(T::EVENTS, T::visit_events),
             folded,
-            lacks: table.provenance.lacks.clone(),
+            flaw: table.provenance.flaw.clone(),
             gaps: Some(table.clone()),
         })
     }

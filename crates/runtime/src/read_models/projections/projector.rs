@@ -52,7 +52,7 @@ pub(crate) struct Projector {
 impl Projector {
     pub(crate) fn new<P: Projection>(cell: Arc<ViewCell<P>>) -> Self {
         let mut provenance = Provenance::of_projection::<P>();
-        provenance.lacks = cell.lacks();
+        provenance.flaw = cell.flaw();
         Self {
             cell,
             provenance: Arc::new(provenance),

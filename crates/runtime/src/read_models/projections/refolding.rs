@@ -16,7 +16,7 @@
 //! | serving | folds, with the finding `view-refolding` | the copy is ready | swapping |
 //! | swapping | stands still, while the copy catches up | the copy has replaced the live state | done |
 //! | any of these | | the copy would lack forgotten events | done |
-//! | | | the copy cannot read or fold an event | done, with a lasting finding `view-refolding` |
+//! | | | the copy cannot read or fold an event | done; reads fail, with the finding `view-unproven` |
 //! | | | the journal has an outage | pausing |
 //! | pausing | folds | the pause has ended | serving, with a new copy |
 //! | done | folds as usual | | |
@@ -133,13 +133,10 @@ impl Projector {
         work.recovered();
         self.is_refolding.store(false, Ordering::Relaxed);
         if let Some(error) = permanent_error {
-            tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
-            let text = format!(
-                "projection `{projection}` serves what another executable has folded, since this one cannot fold its \
-                 events again: {error}"
-            );
-            let finding = FindingCode::ViewRefolding.finding(text).with("projection", projection);
-            node.findings.raise(finding);
+            tracing::warn!(projection, %error, "cannot fold all events again");
+            if let Some(finding) = self.provenance.set_cannot_refold(&error) {
+                node.findings.raise(finding);
+            }
         }
         self.run(commands).await;
     }

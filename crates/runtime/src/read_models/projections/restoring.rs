@@ -11,7 +11,7 @@
 //! | includes effects that the journal has since lost | rebuild |
 //! | has a [doubt](Doubt), such as a changed fold | rebuild |
 //! | has a new doubt, but a rebuild would lack forgotten events | the start fails, unless the program accepts the doubt |
-//! | was stored with a doubt, and a rebuild would lack forgotten events | it is used, and the view has a finding |
+//! | was stored with a doubt, and a rebuild would lack forgotten events | it is kept, and reads fail |
 //! | has lost its proof, and a rebuild would lack forgotten events | it is used, and the view is incomplete |
 //! | cannot be read because of an I/O error | rebuild; but once events are forgotten, the start fails |
 //!

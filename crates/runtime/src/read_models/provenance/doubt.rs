@@ -19,6 +19,8 @@ pub(crate) enum Doubt {
     OtherDefault,
     /// Folding only the events that are not forgotten gives a state that differs from the projection's.
     OtherState,
+    /// Another executable has folded a projection, and this one fails at one of those events.
+    CannotRefold,
     /// A table's folds now turn old events into SQL statements that differ from the stored ones.
     OtherStatements {
         /// The difference between the hashes of the new and the stored statements. It is part of the key, so that the
@@ -50,6 +52,9 @@ impl Doubt {
                 "the events that are left fold to another state, so its code has changed or \
                  `needs_forgotten = false` is a mistake",
             ),
+            Self::CannotRefold => {
+                "another executable has folded it, and this one cannot fold its events again".into()
+            }
             Self::OtherStatements { difference } => format!(
                 "its folds make other statements of earlier events (difference {difference:016x}), and its \
                  version has not changed"

@@ -22,7 +22,7 @@ use super::stop::Stop;
 use super::varying_sql::VaryingSql;
 use crate::command::admission::TableGate;
 use crate::command::read_models::{Gaps, incomplete_view};
-use crate::read_models::provenance::Provenance;
+use crate::read_models::provenance::{PROOF_OF_BEING_RIGHT, Provenance};
 use crate::{Finding, FindingCode};
 
 /// What the program declares about a table: a type-erased [`TableProjection`].
@@ -64,7 +64,7 @@ pub(crate) struct TableState {
     pub(crate) provenance: Arc<Provenance>,
     /// The effects up to `folded` whose rows are not written: the failed ones, and those that wait behind them.
     pub(super) dead_letters: Mutex<Arc<DeadLetters>>,
-    /// The database's description of how another program has changed the rows, if one has.
+    /// The database's description of how another program has changed the rows, if one has. Reads fail meanwhile.
     pub(super) foreign_change: Mutex<Option<String>>,
     /// The finding `table-writes-outside`, if the folds write to SQL tables of other programs.
     pub(super) writes_outside: Mutex<Option<Finding>>,
@@ -179,7 +179,7 @@ impl TableState {
         }
         found.extend(self.dead_letters().finding(name));
         if let Some(how) = &*self.foreign_change.lock() {
-            let message = format!("table `{name}` may be wrong: {how}; otherwise {HOW_TO_REBUILD}");
+            let message = format!("table `{name}` may be wrong, so its reads fail: {how}; otherwise {HOW_TO_REBUILD}");
             found.push(FindingCode::ViewUnproven.finding(message).with("table", name));
         }
         found.extend(self.writes_outside.lock().clone());
@@ -221,7 +221,10 @@ impl ReadTable for TableState {
         if self.dead_letters.lock().complete_upto().is_some() {
             return Some("the rows of its dead letters");
         }
-        self.provenance.lacks.get().map(|_| "events")
+        if self.foreign_change.lock().is_some() {
+            return Some(PROOF_OF_BEING_RIGHT);
+        }
+        self.provenance.flaw.get().copied()
     }
 }
 

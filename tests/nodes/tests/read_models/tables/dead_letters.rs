@@ -15,6 +15,13 @@ pub(super) fn findings(node: &Node) -> Vec<&'static str> {
     node.health().findings.iter().map(|it| it.code).filter(|it| *it != "nearly-full").collect()
 }
 
+pub(super) async fn assert_reads_fail_as_unproven(node: &Node) {
+    let refusal = node.ask(GetSales {}).await.expect_err("it may be wrong").to_string();
+    assert!(refusal.contains("`sales` lacks a proof that it is right"), "{refusal}");
+    let refused = node.send(SellFirst { sku: "salt".into() }).await.expect_err("it may be wrong");
+    assert_eq!(refused.fault().map(Fault::code), Some(FaultCode::ProjectionQuarantined));
+}
+
 /// The stream, the index, the attempts and the parked effects of each dead letter.
 async fn letters(node: &Node) -> Vec<(String, u32, u32, usize)> {
     let letters = node.letters().with_source("sales").all().await.expect("listed");
@@ -50,8 +57,9 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     node.letters().discard(&id).await.expect("requested");
     assert_eq!(letters(&node).await, []);
     let all = vec![sale("milk", 1, 2), sale("rice", 1, 1), sale("tea", 1, 7)];
-    assert_eq!(node.ask(GetSales {}).await, Ok(all.clone()));
     assert_eq!(findings(&node), ["view-unproven"], "tea was stored after milk");
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(all.clone()));
+    assert_reads_fail_as_unproven(&node).await;
     node.shutdown().await;
 
     let node = start_v2(dir.path(), 9).await;

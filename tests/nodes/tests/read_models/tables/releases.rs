@@ -75,7 +75,8 @@ async fn a_release_in_batches_goes_on_after_a_crash() {
         let all = |sku| (1..=9).map(move |cents| sale(sku, 1, cents));
         assert_eq!(node.ask(GetOldSales {}).await, Ok(all("tea").collect()));
         discard_last(&node).await;
-        assert_eq!(node.ask(GetSales {}).await, Ok(all("milk").chain(all("tea")).collect()));
+        assert_eq!(node.ask(GetOldSales {}).await, Ok(all("milk").chain(all("tea")).collect()));
+        assert_eq!(dead_letters::findings(&node), ["view-unproven"], "milk was stored after tea");
     }
 }
 
