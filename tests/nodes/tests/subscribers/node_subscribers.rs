@@ -387,6 +387,37 @@ fn only_a_new_subscriber_from_now_needs_disk_space_to_start() {
     });
 }
 
+struct Renamed;
+
+#[service]
+impl Renamed {
+    #[subscriber(name = "renamed", past_name = "since-now", each = "node", from = "now")]
+    async fn created(&self, _event: &OrderCreated) -> Result<(), &'static str> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_past_name_that_begins_anew_needs_its_file_to_start() {
+    catga_testkit::run(7, async |host| {
+        let builder = || shop().host(host.clone()).data_dir("/data").service(|_| Renamed);
+        builder().start().await.expect("it starts").shutdown().await;
+        // As after a restore, the cursor of the past name is of another journal.
+        start_in("/other", &host, &MailLog::default()).await.shutdown().await;
+        let disk = host.disk();
+        let other = disk.contents("/other/subscribers/since-now.cursor").expect("there");
+        let file = disk.open(Path::new("/data/subscribers/since-now.cursor"), Open::Create);
+        file.expect("created").write_at(&other, 0).expect("written");
+
+        let cursors = |path: &Path| path.starts_with("/data/subscribers");
+        disk.fail(Fault::of(Call::Resize).every().on(cursors).error(io::ErrorKind::StorageFull));
+        let why = builder().start().await.map(drop).expect_err("it could miss events").to_string();
+        assert!(why.contains("cannot write where the new subscriber"), "{why}");
+        disk.heal();
+        builder().start().await.expect("it starts").shutdown().await;
+    });
+}
+
 #[test]
 fn subscribers_of_cluster_nodes_resume_separately() {
     catga_testkit::run(8, async |test| {

@@ -79,7 +79,7 @@ findings! {
         /// API keys or token keys are unreadable. The former ones work for an hour.
         CredentialsUnreadable = "credentials-unreadable" (), Problem, "{node} cannot read the keys for authentication";
         /// Its [cursor](../guide/subscribers.md#paused-subscribers) cannot be written. After a restart, it may repeat
-        /// or miss events.
+        /// events.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Problem, "{node} cannot write the cursor of {subscriber}";
         /// The subscriber has [dead letters](background-work.md#dead-letters).
         DeadLetters = "dead-letters" (pub subscriber), Problem, "The subscriber {subscriber} has dead letters";

@@ -179,7 +179,9 @@ impl TableState {
         }
         found.extend(self.dead_letters().finding(name));
         if let Some(how) = &*self.foreign_change.lock() {
-            let message = format!("table `{name}` may be wrong, so its reads fail: {how}; otherwise {HOW_TO_REBUILD}");
+            let message = format!(
+                "table `{name}` may be wrong, so its reads fail: {how}; otherwise {HOW_TO_REBUILD}"
+            );
             found.push(FindingCode::ViewUnproven.finding(message).with("table", name));
         }
         found.extend(self.writes_outside.lock().clone());

@@ -297,7 +297,7 @@ impl NodeCursor {
         let error = current.error.as_ref()?;
         let message = format!(
             "cannot write the cursor of subscriber `{}`, so that after the next start it may get \
-             events again or miss some: {error}",
+             events again: {error}",
             self.key.subscriber
         );
         Some(FindingCode::CursorUnwritten.finding(message).with("subscriber", self.key.subscriber))

@@ -75,20 +75,20 @@ impl NodeCursors {
         let mut all = Vec::new();
         for (subscription, task) in opening {
             task.await;
-            // If the subscriber has no cursor, its thread has set `failure`.
-            let Some(cursor) = subscription.own_node_cursor() else { continue };
-            // With `from = "now"`, fail the start if the file could not be created. The subscriber would be new again
-            // at the next start, and would skip the events in between. With `from = "start"`, it would only repeat
-            // events.
-            if subscription.from == StartFrom::Now
-                && let Some(error) = cursor.creation_error().await
-            {
-                let message = format!(
-                    "cannot write where the new subscriber `{}` begins, so it could miss events: {error}; \
-                     start again when the disk can be written, or without that subscriber",
-                    subscription.name
-                );
-                *failure.lock() = Some(Fault::new(FaultCode::StorageFull, message));
+            // With `from = "now"`, fail the start if a file could not be created. Its cursor would be new again at the
+            // next start, and would skip the events in between. After a restore, that of a past name is new too. With
+            // `from = "start"`, the subscriber would only repeat events.
+            for cursor in subscription.node_cursors() {
+                if subscription.from == StartFrom::Now
+                    && let Some(error) = cursor.creation_error().await
+                {
+                    let message = format!(
+                        "cannot write where the new subscriber `{}` begins, so it could miss events: {error}; \
+                         start again when the disk can be written, or without that subscriber",
+                        subscription.name
+                    );
+                    *failure.lock() = Some(Fault::new(FaultCode::StorageFull, message));
+                }
             }
             all.extend_from_slice(subscription.node_cursors());
         }
