@@ -113,8 +113,7 @@ pub enum Missed {
     /// opposed to a pause of the schedule: occurrences missed during such a pause run as with [`All`](Self::All).
     #[default]
     One,
-    /// Each one, oldest first; the default of [`Tx::schedule`](crate::Tx::schedule). A builder's schedule runs only the
-    /// latest 100.
+    /// Each one, oldest first and one at a time; the default of [`Tx::schedule`](crate::Tx::schedule).
     All,
     /// The latest one, if it can be sent at most a minute late.
     None,

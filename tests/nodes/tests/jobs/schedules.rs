@@ -1,3 +1,4 @@
+use catga::admin::Pausable;
 use catga::{Builder, Missed, Schedule};
 use catga_tests::office::*;
 
@@ -29,6 +30,27 @@ fn missed_occurrences_run_as_the_schedule_says() {
         hours_around_an_outage(|node| hourly(node, Missed::All)),
         ["01", "02", "03", "04", "05"]
     );
+}
+
+#[test]
+fn a_long_backlog_runs_whole_and_in_order() {
+    for missed in [Missed::All, Missed::One] {
+        run(1, async move |host| {
+            let app = TestApp::start(&host, NO_SAGA).await;
+            let schedule = Schedule::new("hourly", "0 * * * *", |at| note(&at.to_string()));
+            let node = app.builder().schedule_with(schedule.missed(missed)).start().await;
+            let node = node.expect("it starts");
+            app.pass(SECOND).await;
+            // `Missed::One` keeps the occurrences of a pause of the command's jobs too.
+            node.pauses().pause(Pausable::Sends, "note", "ann", "a test").await.expect("paused");
+            host.step_wall(120 * HOUR);
+            app.pass(2 * MINUTE).await;
+            node.pauses().resume(Pausable::Sends, "note").await.expect("resumed");
+            app.pass(2 * MINUTE).await;
+            let notes = notes(&node).await;
+            assert_eq!((notes.len(), notes.is_sorted()), (120, true), "{missed:?}");
+        });
+    }
 }
 
 #[test]

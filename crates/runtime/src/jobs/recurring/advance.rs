@@ -60,8 +60,7 @@ pub(in crate::jobs) async fn skip_missed(
     let after =
         |time: Timestamp| if time < current { Some(current) } else { occurrences.after(time) };
     let pause = commands.pauses.span_ms(Pausable::Sends, &job.record.command.name);
-    let is_delayed = |ms: u64| pause.contains(&ms);
-    let Some(chosen) = choose(missed, after, just_before(current), now, is_delayed) else {
+    let Some(chosen) = choose(missed, after, just_before(current), now, &[pause]) else {
         return Ok(false);
     };
     let is_skipped = is_too_late(missed, chosen, now);

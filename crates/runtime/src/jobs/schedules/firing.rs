@@ -322,10 +322,14 @@ impl CheckedSchedule {
         let sends_pause = record.held_ms.unwrap_or(latest_pause.start)..latest_pause.end;
         let schedule_pause = commands.pauses.span_ms(Pausable::Schedule, &self.name);
         // An occurrence is not merely delayed if the schedule itself was paused at its time.
-        let is_delayed = |ms| sends_pause.contains(&ms) && !schedule_pause.contains(&ms);
+        let delayed = [
+            sends_pause.start..sends_pause.end.min(schedule_pause.start),
+            sends_pause.start.max(schedule_pause.end)..sends_pause.end,
+        ];
 
-        let at = choose(self.missed, |time| cron.after(time), upto, until, is_delayed)?;
+        let at = choose(self.missed, |time| cron.after(time), upto, until, &delayed)?;
         record.upto_ms = at.as_millis();
+        let is_delayed = delayed.iter().any(|span| span.contains(&at.as_millis()));
 
         // True if the expression was edited while the schedule was paused, and the new expression has a due occurrence
         // by now. `at`, which comes from the former expression, is then not the latest occurrence. So it is sent only
@@ -333,7 +337,7 @@ impl CheckedSchedule {
         let is_overtaken = record.edited_ms.is_some_and(|ms| schedule_pause.contains(&ms))
             && self.cron.after(until).is_some_and(|next| next <= now.wall);
         let is_skipped = is_too_late(self.missed, at, now.wall)
-            || (is_overtaken && !is_kept(self.missed, is_delayed(at.as_millis())));
+            || (is_overtaken && !is_kept(self.missed, is_delayed));
         if let Some(from) = cron.after(upto)
             && (is_skipped || from != at)
         {

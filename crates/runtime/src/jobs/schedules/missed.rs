@@ -1,26 +1,34 @@
 //! Decides which occurrence runs next when a schedule is behind. The schedules of the builder and of handlers share it.
 
+use std::ops::Range;
+
 use catga_vocabulary::{Missed, Timestamp};
 
 use super::LATE_MAX_MS;
 
-/// The most missed occurrences that are considered. Older ones are skipped.
-const MISSED_MAX: usize = 100;
-
 /// Chooses among the occurrences after `from` and up to `to`, which skips any earlier ones; `None` if there is none.
 ///
-/// `after` returns the first occurrence after a time. `is_delayed` says whether a pause of the command's jobs covers
-/// a wall time: such a pause only delays work, so [`Missed::One`] keeps its occurrences.
+/// `after` returns the first occurrence after a time. `delayed` has the wall times that a pause of the command's jobs
+/// covers, earliest first: such a pause only delays work, so [`Missed::One`] keeps its occurrences.
+///
+/// A backlog needs no limit, since an occurrence is chosen only after the one before it has ended.
 pub(in crate::jobs) fn choose(
     missed: Missed,
     after: impl Fn(Timestamp) -> Option<Timestamp>,
     from: Timestamp,
     to: Timestamp,
-    is_delayed: impl Fn(u64) -> bool,
+    delayed: &[Range<u64>],
 ) -> Option<Timestamp> {
-    let due = last_between(after, from, to, MISSED_MAX);
-    let oldest_kept = due.iter().find(|at| is_kept(missed, is_delayed(at.as_millis())));
-    oldest_kept.or(due.last()).copied()
+    let first_in = |span: &Range<u64>| {
+        let start = from.max(Timestamp::from_millis(span.start.saturating_sub(1)));
+        after(start).filter(|at| span.contains(&at.as_millis()))
+    };
+    let oldest_kept = match missed {
+        Missed::All => after(from),
+        Missed::One => delayed.iter().filter(|span| !span.is_empty()).find_map(first_in),
+        _ => None,
+    };
+    oldest_kept.filter(|at| *at <= to).or_else(|| last_between(after, from, to, 1).pop())
 }
 
 /// True if an occurrence runs even though a later one is due too.
