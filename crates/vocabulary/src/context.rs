@@ -135,8 +135,9 @@ impl Context {
         self.failed_attempts.saturating_add(1)
     }
 
-    /// The time for which a [schedule](crate::Tx::schedule) runs this command, however late it is. The saga that the
-    /// command begins and the schedule's `or_else` have it too. It is `None` in any other call.
+    /// The time for which a schedule of the builder or [of a handler](crate::Tx::schedule) runs this command, however
+    /// late it is. The saga that the command begins and the schedule's `or_else` have it too. It is `None` in any other
+    /// call.
     ///
     /// ```
     /// # fn example(tx: &mut catga::Tx) {

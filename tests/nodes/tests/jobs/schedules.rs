@@ -1,5 +1,5 @@
 use catga::admin::Pausable;
-use catga::{Builder, Missed, Schedule};
+use catga::{Builder, Context, Missed, Schedule};
 use catga_tests::office::*;
 
 const NO_SAGA: Function = function!(|_, _, _| REFUSED);
@@ -51,6 +51,22 @@ fn a_long_backlog_runs_whole_and_in_order() {
             assert_eq!((notes.len(), notes.is_sorted()), (120, true), "{missed:?}");
         });
     }
+}
+
+#[test]
+fn a_late_occurrence_finds_its_time_in_its_context() {
+    run(1, async |host| {
+        let function = function!(|saga, _, _| {
+            let occurrence = Context::current().occurrence().map(|at| at.to_string());
+            saga.send(note(&occurrence.unwrap_or_default())).await
+        });
+        let flow = |node: Builder| node.schedule("flow", "0 * * * *", || Flow { number: 0 });
+        let app = TestApp::start_with(&host, function, flow).await;
+        app.pass(SECOND).await;
+        host.step_wall(90 * MINUTE);
+        app.pass(2 * MINUTE).await;
+        assert_eq!(app.notes().await, ["2026-01-01T01:00:00.000Z"]);
+    });
 }
 
 #[test]

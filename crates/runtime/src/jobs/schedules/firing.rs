@@ -229,6 +229,7 @@ impl CheckedSchedule {
         let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
         let mut job = JobRecord::new(commands, &origin, command, StoredContext::default());
         job.context.tenant.clone_from(&self.tenant);
+        job.context.occurrence_ms = at.as_millis();
         job.or_else = or_else.map(Box::new);
         job.policy = StoredPolicy::of(&self.policy, now.wall);
         record.last_ms = Some(at.as_millis());
