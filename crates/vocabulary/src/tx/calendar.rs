@@ -8,8 +8,8 @@ use crate::Timestamp;
 /// local time of `first`, also through a change of daylight saving time. A time that the clocks skip runs an hour
 /// later, and a time that they repeat runs once.
 ///
-/// `first` is the first occurrence, and runs at once if it has passed. If the second has passed too, a new schedule
-/// needs [`since`](Self::since).
+/// `first` is the first occurrence. If it is before `tx.now()`, a new schedule needs [`since`](Self::since), or the
+/// transaction fails.
 ///
 /// # Example
 /// ```

@@ -192,7 +192,7 @@ fn missed_occurrences_run_as_the_schedule_says() {
 }
 
 #[test]
-fn a_first_occurrence_that_has_passed_runs_and_several_need_a_word() {
+fn a_first_occurrence_that_has_passed_needs_a_word() {
     run(1, async |host| {
         let app = start(&host).await;
         let old = || Calendar::daily(at("2025-12-30T00:10Z"), "UTC");
@@ -200,7 +200,7 @@ fn a_first_occurrence_that_has_passed_runs_and_several_need_a_word() {
         assert!(why.contains("`.since(tx.now())`"), "{why}");
         commit(&app, move |tx| {
             let now = tx.now();
-            tx.schedule("new", Calendar::weekly(now - MINUTE, "UTC"), renew("new"));
+            tx.schedule("new", Calendar::weekly(now, "UTC"), renew("new"));
             tx.schedule("resumed", old().since(now), renew("resumed"));
             tx.schedule("late", old().since(at("2025-12-31T00:10Z")), renew("late"));
         })
@@ -208,7 +208,23 @@ fn a_first_occurrence_that_has_passed_runs_and_several_need_a_word() {
         app.pass(10 * SECOND).await;
         let mut notes = app.notes().await;
         notes.sort();
-        assert_eq!(notes, ["late 01-01T00:10", "late 12-31T00:10", "new 01-01T00:29"]);
+        assert_eq!(notes, ["late 01-01T00:10", "late 12-31T00:10", "new 01-01T00:30"]);
+    });
+}
+
+#[test]
+fn an_ended_schedule_that_is_set_again_does_not_repeat_its_first_occurrence() {
+    run(1, async |host| {
+        let app = start(&host).await;
+        let monthly = || Calendar::monthly(at("2026-01-31T09:00Z"), "UTC");
+        commit(&app, move |tx| _ = tx.schedule(NAME, monthly(), renew("a"))).await;
+        reach(&app, "2026-02-03T12:00Z").await;
+        commit(&app, |tx| tx.unsend(NAME)).await;
+        let why = refusal(&app, move |tx| _ = tx.schedule(NAME, monthly(), renew("b"))).await;
+        assert!(why.contains("`.since(tx.now())`"), "{why}");
+        commit(&app, move |tx| _ = tx.schedule(NAME, monthly().since(tx.now()), renew("b"))).await;
+        reach(&app, "2026-03-01T12:00Z").await;
+        assert_eq!(app.notes().await, ["a 01-31T09:00", "b 02-28T09:00"]);
     });
 }
 
@@ -218,7 +234,7 @@ fn a_change_repeats_no_occurrence() {
         let app = start(&host).await;
         let first = at("2026-01-01T00:00Z");
         let daily = move || Calendar::daily(first, "UTC");
-        commit(&app, move |tx| _ = tx.schedule(NAME, daily(), renew("a"))).await;
+        commit(&app, move |tx| _ = tx.schedule(NAME, daily().since(first), renew("a"))).await;
         app.pass(SECOND).await;
         commit(&app, move |tx| _ = tx.schedule(NAME, daily(), renew("b"))).await;
         commit(&app, move |tx| _ = tx.schedule(NAME, daily().since(first), renew("b"))).await;
@@ -274,7 +290,8 @@ fn a_change_keeps_the_failed_attempts_of_a_large_occurrence() {
         let app = start(&host).await;
         app.partner.fail_only(&[&"a".repeat(600)]);
         let stage = |tx: &mut Tx| {
-            let daily = Calendar::daily(at("2026-01-01T00:00Z"), "UTC");
+            let first = at("2026-01-01T00:00Z");
+            let daily = Calendar::daily(first, "UTC").since(first);
             tx.schedule(NAME, daily, tell(&"a".repeat(600))).retry(Retry::fixed(3, HOUR));
         };
         for _created_and_changed in 0..2 {

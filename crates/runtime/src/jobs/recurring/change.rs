@@ -147,15 +147,15 @@ fn start_of(
     let present = former.map_or(just_before(staged.now), |former| former.changed_after(staged));
     let Some(first) = rule.first().filter(|first| *first <= present) else { return Ok(present) };
 
+    // An ended schedule leaves no trace, so nothing tells whether `first` has run.
+    let Some(former) = former else {
+        return Err(format!(
+            "its first occurrence, {first}, has passed; add `.since(tx.now())` to its calendar to leave out what has \
+             passed, or `.since(first)` to run it"
+        ));
+    };
     let has_second_passed = times.after(first).is_some_and(|second| second <= present);
-    match former {
-        Some(former) if has_second_passed || first <= former.settled() => Ok(present),
-        None if has_second_passed => Err(format!(
-            "several occurrences have passed since {first}; add `.since(tx.now())` to its calendar to leave them \
-             out, or `.since(first)` to run them all"
-        )),
-        _ => Ok(just_before(first)),
-    }
+    Ok(if has_second_passed || first <= former.settled() { present } else { just_before(first) })
 }
 
 fn first_occurrence(schedule: &Recurrence, now: Timestamp) -> Result<Timestamp, String> {
