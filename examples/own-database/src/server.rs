@@ -47,9 +47,8 @@ pub async fn serve(url: &str, port: u16, data_dir: PathBuf) -> Result<()> {
     // Replicas talk to each other on a free port. With BIND=0.0.0.0, the other replicas get the address from which this
     // one reaches the database.
     let peers = (listener.local_addr()?.ip(), 0);
-    // The inbox takes the commands that the shop's transactions have sent with `catga.send`. A rejection needs no
-    // operator, since the saga has cancelled the order.
-    let inbox = Inbox::new("shop-db", database.commands()).command::<Fulfil>().ignore_rejection();
+    // The inbox takes the commands that the shop's transactions have sent with `catga.send`.
+    let inbox = Inbox::new("shop-db", database.commands()).command::<Fulfil>();
     // The journal and its checkpoints are in the shop's database, so a dump of that database is a whole backup.
     let servers =
         Servers::from(database).app("shop").listen_for_peers(peers).checkpoint_in_database();

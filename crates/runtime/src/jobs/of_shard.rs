@@ -8,7 +8,6 @@ use bytes::Bytes;
 use catga_vocabulary::{Fault, FaultCode};
 
 use super::JobRecord;
-use super::policy::StoredPolicy;
 use super::saga_start::{SagaStart, begin_by_job};
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
@@ -44,16 +43,12 @@ pub(crate) async fn answer(
     let hashes = PayloadHashes::default();
     let mut call = commands.admission.admit(name, &payload, hashes, &context).await?;
 
-    // The call does not say whether its job expects a rejection, so a finding could not be turned off.
-    let mut policy = StoredPolicy::default();
-    policy.ignores_rejection = true;
     // This record is never stored. It is built only so that `begin_by_job` can treat the call like a local job.
     let job = JobRecord {
         command: StoredCommand { name: name.to_owned(), schema: entry.schemas.version, payload },
         context: StoredContext::new(&context, call.id),
         cause: headers.cause.clone().map(Cause::of_remote_work),
         key: headers.saga_key.as_deref().map(str::to_owned),
-        policy: Some(Box::new(policy)),
         ..JobRecord::default()
     };
     let saga_start = match catalog.callee_of(&job.command) {

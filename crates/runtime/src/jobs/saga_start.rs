@@ -81,7 +81,6 @@ pub(super) async fn begin_by_job(
         cause: Some(job.cause_of_saga()),
         id_salt: commands.node.saga_id_salt.unwrap_or(0),
         id_shard: commands.node.shard_of_saga_ids().await?,
-        reports_rejection: !job.policy().ignores_rejection,
         ..RunStart::default()
     };
     // A job with a key acts as if its sender had called the saga directly with that key. `call` is the context of that

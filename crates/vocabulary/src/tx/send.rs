@@ -283,8 +283,6 @@ impl SendOptions<'_> {
 
     /// Ends the job without a dead letter if its handler rejects it, such as a reminder for an invoice that was paid
     /// meanwhile. An [`or_else`](Self::or_else) then follows only the last failure and the expiry.
-    ///
-    /// If the job begins a saga, the rejection of that saga raises no warning `sent-saga-failed`.
     pub fn ignore_rejection(self) -> Self {
         self.change_policy(|policy| policy.ignores_rejection = true)
     }

@@ -82,7 +82,7 @@ impl Office {
     async fn begin(&self, Begin(kind, desk): Begin, tx: &mut Tx) -> Answer<(), Refused> {
         match kind {
             As::Send => _ = tx.send(Job {}),
-            As::Step | As::Compensation => _ = tx.send(Flow(kind)).ignore_rejection(),
+            As::Step | As::Compensation => _ = tx.send(Flow(kind)),
             _ => tx.append(Begun { desk, kind }),
         }
         Ok(())

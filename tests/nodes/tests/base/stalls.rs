@@ -81,7 +81,7 @@ impl Office {
     async fn begin(&self, Begin(kind, does): Begin, tx: &mut Tx) -> Answer<()> {
         match kind {
             As::Send => _ = tx.send(Job(does)),
-            _ => _ = tx.send(Flow(kind, does)).ignore_rejection(),
+            _ => _ = tx.send(Flow(kind, does)),
         }
         Ok(())
     }

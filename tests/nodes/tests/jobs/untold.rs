@@ -117,33 +117,6 @@ fn a_forbidden_saga_that_a_send_has_begun_is_a_finding() {
 }
 
 #[test]
-fn a_rejected_saga_is_a_finding_unless_its_job_ignores_that() {
-    let function = function!(|saga, _, number| {
-        saga.sleep(MINUTE).await;
-        match number {
-            0 => REFUSED,
-            1 => saga.again(Flow { number: 0 }).await,
-            _ => saga.send(Flow { number: 0 }).await.or(ok("")),
-        }
-    });
-    for (number, is_found) in [(0, true), (1, true), (2, false)] {
-        run(1, async |host| {
-            let mut app = TestApp::start(&host, function).await;
-            _ = app.node().send(Flow { number }).deadline(HOUR).await;
-            let ignored = move |tx: &mut Tx| _ = tx.send(Flow { number }).ignore_rejection();
-            app.transact(ignored).await.expect("sent");
-            app.pass(5 * MINUTE).await;
-            assert!(!app.finds("sent-saga-failed"), "{number}");
-            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
-            app.pass(SECOND).await;
-            app.restart().await;
-            app.pass(5 * MINUTE).await;
-            assert_eq!(app.finds("sent-saga-failed"), is_found, "{number}");
-        });
-    }
-}
-
-#[test]
 fn a_forbidden_inbox_message_is_a_dead_letter_that_says_why() {
     run(1, async |host| {
         let with_inbox = |builder| {
@@ -185,8 +158,7 @@ fn a_saga_that_fails_by_a_fault_is_a_finding_only_if_a_send_has_begun_it() {
             app.node().send(Flow { number }).deadline(HOUR).await.expect_err("it fails");
             app.pass(SECOND).await;
             assert!(!app.finds("sent-saga-failed"), "its caller has the answer");
-            let send = move |tx: &mut Tx| _ = tx.send(Flow { number }).ignore_rejection();
-            app.transact(send).await.expect("sent");
+            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
             app.pass(SECOND).await;
             app.restart().await;
             app.pass(5 * MINUTE).await;

@@ -218,9 +218,6 @@ pub(crate) struct RunStart {
     /// The digest of the HTTP request that began the first run; zero if there was none.
     #[prost(fixed64, tag = "20")]
     pub(crate) request: u64,
-    /// True if a job of this journal has begun the saga, without `ignore_rejection`. Later runs inherit it.
-    #[prost(bool, tag = "21")]
-    pub(crate) reports_rejection: bool,
 }
 
 /// A few facts from the last run's `Began` event. The `Ended` event repeats them, since retention forgets `Began`.

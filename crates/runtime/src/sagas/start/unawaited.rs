@@ -18,14 +18,12 @@ use crate::sagas::records::run_history::RunHistory;
 
 /// The ways in which a saga can fail.
 ///
-/// No other cancel counts as a failure, since an operator or the program has decided on it.
+/// No other cancel or rejection counts as a failure, since an operator or the program has decided on it.
 pub(crate) enum Failed {
     /// The saga has answered with a fault other than `saga-cancelled`.
     ByFault,
     /// The saga has answered with a rejection of the kind `Forbidden` or `Unauthenticated`.
     Forbidden,
-    /// The saga has answered with another rejection, which its job does not ignore.
-    Rejected,
     /// The saga was **failing** when its deadline passed: it was retrying a step, or was paused.
     UntilDeadline,
     /// The deadline passed while the saga waited for these children. That is a failure only if one of the children was
@@ -51,11 +49,7 @@ impl Failed {
             }
             ResultKind::Rejection => {
                 let entry = catalog.get(&history.began.input.name).ok()?;
-                if (entry.is_forbidden)(&answer.rejection()) {
-                    Some(Self::Forbidden)
-                } else {
-                    history.began.reports_rejection.then_some(Self::Rejected)
-                }
+                (entry.is_forbidden)(&answer.rejection()).then_some(Self::Forbidden)
             }
             _ => None,
         }
@@ -73,7 +67,6 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
     {
         let how = match failed {
             Failed::Forbidden => "as `Forbidden` or `Unauthenticated` (a job has no grants)",
-            Failed::Rejected => "by a rejection (if that is expected, add `.ignore_rejection()`)",
             Failed::ByFault => "by a fault",
             Failed::UntilDeadline => "until its deadline",
             Failed::IfChildren(children) => {
