@@ -368,6 +368,7 @@ impl Routes {
 
     /// Puts a layer of tower around all routes, whether they are added before or after it. The last layer is the
     /// outermost. Layers run before authentication. Probes, `/health` and peers are outside of them.
+    /// A layer must await [`Node::catch_up`] before it reads a `View`, or the read fails.
     ///
     /// A layer may authenticate. So the response to a request with `Cookie`, `Authorization` or `X-API-Key` has
     /// `Cache-Control: private`, unless you set `public` or `s-maxage`. For a credential in another header, add

@@ -323,8 +323,8 @@ impl Node {
     /// Waits until this node and its projections have everything that any node has acknowledged before this call. In a
     /// cluster, it costs a round trip to the leader.
     ///
-    /// Only a `View` needs this: in an axum handler, which is refused the read otherwise, and in a task or a tower
-    /// layer of the program. Other reads wait by themselves.
+    /// Only a `View` needs this: in an axum handler or a tower layer of the routes, which are refused the read
+    /// otherwise, and in a task of the program. Other reads wait by themselves.
     ///
     /// # Errors
     /// When no leader confirms that within `limits.deadline`, a projection lags, or the node is shutting down.
@@ -501,7 +501,8 @@ impl Node {
         Ok(Box::pin(Reads::confirmed_on(context).scope(run())).await)
     }
 
-    /// Polls an axum handler of the program, whose reads of a `View` are refused until it has caught up.
+    /// Polls an axum handler or the tower layers of the program, whose reads of a `View` are refused until they have
+    /// caught up.
     #[doc(hidden)]
     pub fn in_axum_handler<F: Future>(
         &self,
@@ -511,6 +512,12 @@ impl Node {
         let reads =
             if self.0.has_unwaiting_reader { Reads::Unconfirmed } else { Reads::AxumHandler };
         reads.scope(handler)
+    }
+
+    /// Polls the route within the program's tower layers, to which their refusal of a `View` does not extend.
+    #[doc(hidden)]
+    pub fn past_tower_layers<F: Future>(route: F) -> impl Future<Output = F::Output> {
+        Reads::unwatched().scope(route)
     }
 
     /// All projections of the node.

@@ -18,14 +18,16 @@ use super::job_route::job_faults;
 use super::program_paths::ProgramPaths;
 use super::replaced_routes::refuse_retries;
 use super::tenant_field::fill_tenant_fields;
-use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
+use super::{
+    ApplyLayer, ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger,
+};
 use crate::admin::who_am_i::About;
 use crate::admin::{cluster_status, health};
 use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, Policy, guarded, within_slots};
 use crate::auth::layer_probe::LayerProbe;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::auth::principal::private_for_principals;
-use crate::base::middleware::{extension, from_fn, from_fn_with_state};
+use crate::base::middleware::{Next, extension, from_fn, from_fn_with_state};
 use crate::connections::{connection_limiter, plain_router, upgrade};
 use crate::observer::{self, Observer, observe, observe_layers, own_routes};
 use crate::openapi::document;
@@ -229,10 +231,7 @@ impl Assembly {
         access.rates.report_to(node, access.callers.is_some());
         let mut probe = None;
         if !layers.is_empty() {
-            // The state turns handlers into services. Otherwise axum would apply the layers again for each request.
-            let layered = |router: Router| {
-                layers.iter().fold(router.with_state(()), |router, layer| layer(router))
-            };
+            let layered = |router: Router| self.within_layers(router, &layers);
             let recheck = LayerRecheck::new(access.clone(), settings.principal.clone(), layered);
             // The layers see the final body of an error, and may compress it.
             regular = layered(error_body.around(regular))
@@ -260,6 +259,16 @@ impl Assembly {
             spare: error_body.around(spare),
             plain: error_body.around(plain),
         })
+    }
+
+    /// Puts the program's layers around `router`. Like an axum handler, they may read a `View` only after a catch-up.
+    fn within_layers(&self, router: Router, layers: &[ApplyLayer]) -> Router {
+        let inner = from_fn(|request, next: Next| Node::past_tower_layers(next.run(request)));
+        let node = self.node.clone();
+        let outer = from_fn(move |request, next: Next| node.in_axum_handler(next.run(request)));
+        // The state turns handlers into services. Otherwise axum would apply the layers again for each request.
+        let router: Router = router.with_state(());
+        layers.iter().fold(router.layer(inner), |router, layer| layer(router)).layer(outer)
     }
 
     /// All routes but those of probes and peers.

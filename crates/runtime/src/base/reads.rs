@@ -46,8 +46,8 @@ pub(crate) fn check_view_read(projection: &str) -> Result<(), Fault> {
         return Ok(());
     }
     let message = format!(
-        "an axum handler reads the projection `{projection}`, which may lack acknowledged writes; write \
-         `node.catch_up().await?` before the read, or ask a query. If stale data will do, read within \
+        "an axum handler or a tower layer reads the projection `{projection}`, which may lack acknowledged writes; \
+         write `node.catch_up().await?` before the read, or ask a query. If stale data will do, read within \
          `catga::read_locally`"
     );
     // The handler may drop the fault.
@@ -68,7 +68,7 @@ pub(crate) enum Reads {
     Session,
     /// The reads may be stale.
     Local,
-    /// As `Unconfirmed`, in an axum handler. It cannot run twice, so a read of a `View` is refused.
+    /// As `Unconfirmed`, in an axum handler or a tower layer. It cannot run twice, so a read of a `View` is refused.
     AxumHandler,
     /// As `Unconfirmed`, in code that runs again if it has read a stale `View`.
     Trial,

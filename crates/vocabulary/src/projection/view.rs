@@ -136,7 +136,8 @@ impl<P: Projection> View<P> {
     ///
     /// # Errors
     /// A fault if the projection is quarantined or [incomplete](Self::even_if_incomplete), or a fold has not returned
-    /// for a second. In an axum handler, a fault unless it has awaited `node.catch_up()` or is within `read_locally`.
+    /// for a second. In an axum handler or a tower layer of the routes, a fault unless it has awaited
+    /// `node.catch_up()` or is within `read_locally`.
     pub fn read<R>(&self, read: impl FnOnce(&P) -> R) -> Result<R, Fault> {
         (self.check)(P::NAME)?;
         let cell = &*self.cell;

@@ -8,6 +8,7 @@ use axum::body::{Body, to_bytes};
 use axum::extract::State;
 use axum::http::Request;
 use axum::http::request::Parts;
+use axum::middleware::Next;
 use catga::history::At;
 use catga::http::{AuthenticationError, Authenticator, Principal, Routes};
 use catga::prelude::*;
@@ -282,6 +283,38 @@ fn an_axum_handler_reads_a_view_only_after_a_catch_up_or_locally() {
             assert!(refusal.contains("`node.catch_up().await?`"), "{refusal}");
         });
     }
+}
+
+#[test]
+fn a_tower_layer_reads_a_view_only_after_a_catch_up() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let writer = cluster.start(0, shop(0)).await;
+        let shared = Arc::default();
+        let reader = cluster.start(1, lending_shop(1, &shared)).await;
+        let view = shared.get().expect("the service is built").clone();
+        let node = reader.clone();
+        let layer = axum::middleware::from_fn(move |request: Request<Body>, _: Next| {
+            let node = node.clone();
+            let view = view.clone();
+            async move {
+                if request.uri().path() == "/caught-up" {
+                    node.catch_up().await.expect("the leader answers");
+                }
+                match view.read(|items| items.0) {
+                    Ok(items) => items.to_string(),
+                    Err(fault) => fault.message().to_owned(),
+                }
+            }
+        });
+        let router = Routes::new("Shop").layer(layer).into_router(reader).expect("routes");
+
+        cluster.log().set_lagging(1, true);
+        writer.send(add("a")).await.expect("it is added");
+        let refusal = respond(&router, Request::get("/at-once")).await.1;
+        assert!(refusal.contains("`node.catch_up().await?`"), "{refusal}");
+        assert_eq!(respond(&router, Request::get("/caught-up")).await.1, "1");
+    });
 }
 
 #[test]
