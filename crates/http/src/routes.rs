@@ -450,6 +450,9 @@ impl Routes {
     /// (CSRF). So the server responds 403 if `Sec-Fetch-Site` shows another origin, and the request has no header that
     /// needs a preflight: JSON as its type, `Authorization` or `X-API-Key`.
     ///
+    /// It also refuses such a page a WebSocket, unless a `CorsLayer` of [`layer`](Self::layer) allows credentials for its
+    /// origin.
+    ///
     /// ```
     /// # use catga_vocabulary::{Command, Query};
     /// # use catga_http::{ApiKeys, ApiKeysError, Routes, get, post};

@@ -11,9 +11,12 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, COOKIE, HOST, SET_COOKIE, UPGRADE};
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_METHOD,
+    CACHE_CONTROL, CONTENT_TYPE, COOKIE, HOST, ORIGIN, SET_COOKIE, UPGRADE,
+};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_host::timeout;
 use catga_runtime::FindingCode;
@@ -172,6 +175,18 @@ impl Admission {
     /// from a single-use ticket, and only the original request can be checked.
     pub(crate) fn repeated(&self) -> Option<Arc<Parts>> {
         self.state.lock().repeated.clone()
+    }
+
+    /// True if the layers let pages of `origin` send the user's cookie. Browsers apply no CORS to a WebSocket, so the
+    /// server makes the preflight request itself.
+    pub(crate) async fn allows_credentials_from(&self, origin: &HeaderValue) -> bool {
+        let mut preflight = self.as_stranger();
+        preflight.method = Method::OPTIONS;
+        preflight.headers.insert(ORIGIN, origin.clone());
+        preflight.headers.insert(ACCESS_CONTROL_REQUEST_METHOD, HeaderValue::from_static("GET"));
+        let (_, headers) = self.server.ask(preflight).await;
+        headers.get(ACCESS_CONTROL_ALLOW_ORIGIN) == Some(origin)
+            && headers.get(ACCESS_CONTROL_ALLOW_CREDENTIALS).is_some_and(|value| value == "true")
     }
 
     /// Notes that the layers have named the caller again, so it came from no ticket.

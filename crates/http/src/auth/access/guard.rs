@@ -234,7 +234,9 @@ impl Guard {
             (Some(_), Err(AccessError::Unauthenticated(_) | AccessError::InvalidCookie(..))) => {
                 rates.count_failure(request, was_checked.load(Ordering::Relaxed))?;
             }
-            (_, Ok(AdmittedClient::Caller(..))) => cross_site::check(request, callers.as_ref())?,
+            (_, Ok(AdmittedClient::Caller(..))) => {
+                cross_site::check(request, callers.as_ref()).await?;
+            }
             _ => {}
         }
         sender.map_err(|error| match error {
@@ -370,7 +372,7 @@ impl Guard {
             let reader = self.access.principal.as_ref();
             if let Some(principal) = reader.and_then(|reader| reader.read(&request.headers)) {
                 self.check_is_user(&principal)?;
-                cross_site::check(request, None)?;
+                cross_site::check(request, None).await?;
             }
             return Ok(AdmittedClient::Anonymous);
         };

@@ -5,12 +5,15 @@ use std::convert::Infallible;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderValue;
 use axum::routing::get as axum_get;
 use catga::Node;
 use catga_http::{Caller, Routes, post};
 use futures_util::stream::once;
+use tower_http::cors::CorsLayer;
 
-use crate::store::{Draw, Served, WhoAmI, by_header};
+use crate::app::TestApp;
+use crate::store::{Draw, Served, WhoAmI, builder, by_header};
 
 const ANN: (&str, &str) = ("x-user", "ann");
 
@@ -28,6 +31,37 @@ async fn a_foreign_page_cannot_post_as_the_user_without_a_preflight() {
         let headers =
             [ANN, ("sec-fetch-site", site), (credential, "s=1"), ("content-type", content_type)];
         assert_eq!(served.send("POST /tickets", &headers, "").await.status, status, "{headers:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_foreign_page_opens_a_websocket_as_the_user_only_if_cors_allows_its_cookies() {
+    let front_end =
+        CorsLayer::new().allow_origin(HeaderValue::from_static("https://app.shop.example"));
+    for (cors, of_front_end) in [
+        (None, 403),
+        (Some(front_end.clone()), 403),
+        (Some(front_end.allow_credentials(true)), 200),
+    ] {
+        let socket = Router::new().route("/socket", axum_get("opened"));
+        let mut routes = Routes::new("").callers(by_header).merge(socket);
+        if let Some(cors) = cors {
+            routes = routes.layer(cors);
+        }
+        let app = TestApp::new(builder().start().await.expect("it starts"), routes);
+        for (origin, credential, status) in [
+            ("https://shop.example", "cookie", 200),
+            ("https://app.shop.example", "cookie", of_front_end),
+            ("https://blog.shop.example", "cookie", 403),
+            ("https://shop.example:8443", "cookie", 403),
+            ("null", "cookie", 403),
+            ("https://blog.shop.example", "x-session", 200),
+        ] {
+            let upgrade = ("upgrade", "websocket");
+            let headers =
+                [ANN, upgrade, ("host", "shop.example"), ("origin", origin), (credential, "s=1")];
+            assert_eq!(app.send("GET /socket", &headers, "").await.status, status, "{headers:?}");
+        }
     }
 }
 
