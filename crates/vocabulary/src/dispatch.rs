@@ -21,7 +21,7 @@ use self::map_panic::MapPanic;
 pub use self::panics::{CatchPanic, panic_message};
 pub use self::registry::{Registry, TypeMap};
 #[doc(hidden)]
-pub use self::side_effects::{SideEffects, count_call, count_side_effects};
+pub use self::side_effects::{SideEffects, count_call, count_plain_runs, count_side_effects};
 use self::side_effects::{TrackSideEffects, is_command};
 pub use self::slot::{IN_PLACE_BYTES, Slot};
 use crate::{
@@ -192,7 +192,14 @@ where
     #[inline]
     fn proceed(self) -> impl Future<Output = Self::Outcome> + Send {
         let Self { service, message, .. } = self;
-        Lazy::new(move || check(&message).map(|()| service.handle(message, ())))
+        Lazy::new(move || {
+            check(&message).map(|()| {
+                if is_command::<M>() {
+                    count_plain_runs(1);
+                }
+                service.handle(message, ())
+            })
+        })
     }
 }
 

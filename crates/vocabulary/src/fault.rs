@@ -417,7 +417,8 @@ impl Fault {
     /// policy.
     ///
     /// The node does not see what a handler does with its own client or in a task that it spawns, an operation on a
-    /// lease or a person, or what a handler on another node does outside its `Tx`.
+    /// lease or a person, or what a handler on another node does outside its `Tx`. So for a caller over HTTP or in
+    /// another application, each run of a command's handler without a `Tx` counts as a side effect.
     pub fn outcome(&self) -> Outcome {
         self.0.outcome
     }

@@ -57,7 +57,7 @@ pub use dispatch::{
     TypeMap, check, deliver_recorded, panic_message,
 };
 #[doc(hidden)]
-pub use dispatch::{SideEffects, count_call, count_side_effects, within_layers};
+pub use dispatch::{SideEffects, count_call, count_plain_runs, count_side_effects, within_layers};
 pub use effect::{AttemptId, Condition, NewEvent};
 pub use event::{
     Boundary, EventFile, EventIdentity, EventMeta, EventSample, EventShape, EventVisitor,

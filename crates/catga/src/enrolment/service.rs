@@ -142,6 +142,9 @@ impl Enrolment {
     /// Any client may send this command, so invalid requests are rejected from the local view, without a write to the
     /// journal.
     async fn issue(&self, cmd: IssueCertificate) -> Answer<IssuedCertificate, EnrolmentError> {
+        // The redemption is the only effect, and is counted by itself. So a failure before it stays a 503, after which
+        // the client tries a node that has a quorum and the key of the CA.
+        catga_vocabulary::count_plain_runs(-1);
         self.check_signature(&cmd)?;
         let node = self.node.get()?;
         node.ask(GetJoinToken { token: cmd.token }).await?;

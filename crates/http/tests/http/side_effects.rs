@@ -105,18 +105,19 @@ async fn failure(app: &TestApp, path: &str) -> String {
     format!("{} {}", problem["status"], problem["outcome"].as_str().expect("a text"))
 }
 
-async fn check_all_failures(app: TestApp) {
-    check_failures_after(app, &["command", "event", "saga"]).await;
+/// A handler without a `Tx` may have used a client of its own, so "nothing" counts too.
+async fn check_failures_without_tx(app: TestApp) {
+    check_failures(app, &[], &["nothing", "command", "event", "saga"]).await;
 }
 
-async fn check_failures_after(app: TestApp, side_effects: &[&str]) {
+async fn check_failures(app: TestApp, harmless: &[&str], side_effects: &[&str]) {
     for (then, without, with) in
         [("closed", 503, 504), ("busy", 503, 504), ("taken", 409, 409), ("denied", 403, 403)]
     {
-        assert_eq!(
-            failure(&app, &format!("/book/nothing/{then}")).await,
-            format!("{without} not-executed")
-        );
+        for first in harmless {
+            let path = format!("/book/{first}/{then}");
+            assert_eq!(failure(&app, &path).await, format!("{without} not-executed"), "{path}");
+        }
         for first in side_effects {
             let path = format!("/book/{first}/{then}");
             assert_eq!(failure(&app, &path).await, format!("{with} unknown"), "{path}");
@@ -127,14 +128,15 @@ async fn check_failures_after(app: TestApp, side_effects: &[&str]) {
 const PATH: &str = "/book/{first}/{then}";
 
 #[tokio::test]
-async fn a_handler_without_a_tx_tells_of_its_side_effects() {
-    check_all_failures(start(office(), Routes::new("").route(PATH, post::<Book>())).await).await;
+async fn a_handler_without_a_tx_that_has_run_is_never_reported_as_not_executed() {
+    let app = start(office(), Routes::new("").route(PATH, post::<Book>())).await;
+    check_failures_without_tx(app).await;
 }
 
 #[tokio::test]
 async fn a_handler_with_a_tx_tells_of_its_side_effects() {
     let app = start(office(), Routes::new("").route(PATH, post::<Hold>())).await;
-    check_failures_after(app, &["command", "saga"]).await;
+    check_failures(app, &["nothing"], &["command", "saga"]).await;
 }
 
 #[tokio::test]
@@ -143,7 +145,18 @@ async fn an_axum_handler_tells_of_its_side_effects() {
         book(&node, cmd).await.map_err(Problem::from)
     };
     let router = Router::new().route(PATH, axum::routing::post(handler));
-    check_all_failures(start(office(), Routes::new("").merge(router)).await).await;
+    let app = start(office(), Routes::new("").merge(router)).await;
+    check_failures(app, &["nothing"], &["command", "event", "saga"]).await;
+}
+
+#[tokio::test]
+async fn an_axum_handler_tells_of_a_failed_command_without_a_tx() {
+    let handler = async |State(node): State<Node>, Path(cmd): Path<Book>| {
+        node.send(cmd).await.map_err(Problem::from)
+    };
+    let router = Router::new().route(PATH, axum::routing::post(handler));
+    let app = start(office(), Routes::new("").merge(router)).await;
+    assert_eq!(failure(&app, "/book/nothing/closed").await, "504 unknown");
 }
 
 #[tokio::test]
@@ -152,7 +165,7 @@ async fn an_import_tells_of_the_side_effects_of_its_callee() {
     let export = Export::new().contract::<Seats>().caller("web").over(calls.of("office"));
     let _office = office().export(export).start().await.expect("it starts");
     let web = Catga::builder().import(Import::new("office", calls.of("web")).contract::<Seats>());
-    check_all_failures(start(web, Routes::new("").route(PATH, post::<Book>())).await).await;
+    check_failures_without_tx(start(web, Routes::new("").route(PATH, post::<Book>())).await).await;
 }
 
 #[tokio::test]
@@ -164,10 +177,10 @@ async fn an_export_tells_a_client_of_json_of_its_side_effects() {
         Ok(Some(catga_http::Principal::new("web").with_grants(["catga:application"])))
     }
     let app = start(office, Routes::new("").callers(as_web).exports()).await;
-    for (first, outcome) in [("nothing", "not-executed"), ("command", "unknown")] {
+    for first in ["nothing", "command"] {
         let body = format!(r#"{{"first":"{first}","then":"taken"}}"#);
         let got = app.send("POST /catga/call/seat.book", &[], &body).await.json();
-        assert!(got["status"] == 409 && got["outcome"] == outcome, "{got}");
+        assert!(got["status"] == 409 && got["outcome"] == "unknown", "{got}");
     }
 }
 

@@ -1,7 +1,8 @@
 //! Statuses and their problem documents.
 
-use crate::order_routes::{start, start_with};
+use crate::order_routes::{OrderError, start, start_with};
 use catga::{FaultCode, Limits};
+use catga_http::Problem;
 use serde_json::json;
 
 #[tokio::test]
@@ -54,20 +55,24 @@ async fn a_rejection_has_the_status_of_its_kind() {
         ("cancelled", 409, "order.cancelled", "Order cancelled"),
         ("nonsense", 400, "nonsense", "Nonsense"),
         ("not-yours", 403, "not-yours", "Not yours"),
-        ("bank-away", 503, "bank-away", "Bank away"),
+        // The handler takes no `Tx`, so a proxy must not repeat it.
+        ("bank-away", 504, "bank-away", "Bank away"),
     ];
     for (how, status, code, title) in cases {
         let got = shop.send(&format!("PUT /probe/fail/{how}"), &[], "").await;
         let problem = got.json();
         assert_eq!(got.status, status, "{problem}");
         assert_eq!(got.header("content-type"), Some("application/problem+json"));
-        assert_eq!(got.header("retry-after").is_some(), status == 503);
+        assert_eq!(got.header("retry-after"), None);
         assert_eq!(problem["type"], format!("urn:catga:refusal:{code}"));
         assert_eq!((&problem["code"], &problem["title"]), (&json!(code), &json!(title)));
-        assert_eq!(problem["outcome"], "not-executed");
-        assert_eq!(problem["retryable"], how == "bank-away");
+        assert_eq!(problem["outcome"], "unknown");
+        assert_eq!(problem["retryable"], false);
         assert_eq!(problem["traceId"].as_str().map(str::len), Some(32));
     }
+    let unrun = |error: OrderError| Problem::from(catga::Failure::Domain(error));
+    assert!(unrun(OrderError::BankAway).is_retryable());
+    assert!(!unrun(OrderError::Cancelled).is_retryable());
 }
 
 #[tokio::test]
@@ -107,6 +112,17 @@ async fn every_fault_has_its_status_and_outcome() {
             "storage-full" => 507,
             _ => 503,
         };
+        let fault = catga::Fault::new(*code, "");
+        let unknown = expected == 504 || code.as_str().starts_with("saga-");
+        let unrun = Problem::from(fault.clone());
+        assert_eq!(unrun.outcome() == catga::errors::Outcome::Unknown, unknown, "{code:?}");
+        assert_eq!(unrun.is_retryable(), fault.is_retryable() && !unknown, "{code:?}");
+        let unrun = axum::response::IntoResponse::into_response(unrun);
+        assert_eq!(unrun.status(), expected, "{code:?}");
+        assert_eq!(unrun.headers().contains_key("retry-after"), matches!(expected, 429 | 503));
+
+        // This handler has run, and without a transaction a repeated key runs it again.
+        let expected = if expected == 503 { 504 } else { expected };
         let line = format!("PUT /probe/fail/{}", code.as_str());
         for keyed in [false, true] {
             let headers: &[_] = if keyed { &[("idempotency-key", "k")] } else { &[] };
@@ -116,12 +132,9 @@ async fn every_fault_has_its_status_and_outcome() {
             assert_eq!(problem["status"], expected);
             assert_eq!(problem["code"], code.as_str());
             assert_eq!(problem["type"], format!("urn:catga:fault:{}", code.as_str()));
-            let unknown = expected == 504 || code.as_str().starts_with("saga-");
-            assert_eq!(problem["outcome"], if unknown { "unknown" } else { "not-executed" });
-            let retryable = catga::Fault::new(*code, "").is_retryable();
-            // Without a transaction, a repeated key runs again.
-            assert_eq!(problem["retryable"], retryable && !unknown, "{code:?}");
-            assert_eq!(got.header("retry-after").is_some(), matches!(expected, 429 | 503));
+            assert_eq!(problem["outcome"], "unknown");
+            assert_eq!(problem["retryable"], false, "{code:?}");
+            assert_eq!(got.header("retry-after").is_some(), expected == 429);
         }
     }
 }

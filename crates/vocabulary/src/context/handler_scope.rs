@@ -19,6 +19,7 @@ thread_local! {
             staged: Cell::new(0),
             views: Cell::new(0),
             side_effects: Cell::new(0),
+            plain_runs: Cell::new(0),
         }
     };
 }
@@ -38,6 +39,8 @@ pub(crate) struct Notes {
     pub(super) views: Cell<u64>,
     /// Counts all possible side effects on this thread. A handler's share is the change during its polls.
     pub(crate) side_effects: Cell<i32>,
+    /// Counts the commands whose handler without a `Tx` has begun on this thread.
+    pub(crate) plain_runs: Cell<i32>,
 }
 
 /// The scope of one run of a handler: its call, its site, and its reads outside of its [`Tx`](crate::Tx).

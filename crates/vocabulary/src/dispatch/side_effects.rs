@@ -20,6 +20,18 @@ pub fn count_side_effects(change: i32) {
     NOTES.with(|notes| notes.side_effects.update(|count| count.wrapping_add(change)));
 }
 
+/// Adds to the runs of commands' handlers without a `Tx`. Each is a side effect of its request, since it may charge a
+/// card with its own client. It does not change the handler's fault, whose caller in this process is no proxy.
+#[inline]
+pub fn count_plain_runs(change: i32) {
+    NOTES.with(|notes| notes.plain_runs.update(|count| count.wrapping_add(change)));
+}
+
+#[inline]
+fn counted_with_plain_runs() -> i32 {
+    NOTES.with(|notes| notes.side_effects.get().wrapping_add(notes.plain_runs.get()))
+}
+
 #[inline]
 pub(crate) fn is_command<M: Request>() -> bool {
     TypeId::of::<M::Kind>() == TypeId::of::<CommandKind>()
@@ -39,7 +51,7 @@ pub fn count_call<M: Request>(is_first_poll: bool, polled: &Poll<Answer<M::Reply
 }
 
 pin_project_lite::pin_project! {
-    /// Polls a future. Its output comes with the number of side effects that it may have had.
+    /// Polls a request. Its output comes with the number of side effects that it may have had.
     #[derive(Debug)]
     #[must_use = "futures do nothing unless polled"]
     pub struct SideEffects<F> {
@@ -63,9 +75,9 @@ impl<F: Future> Future for SideEffects<F> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let before = counted();
+        let before = counted_with_plain_runs();
         let polled = this.future.poll(cx);
-        *this.effects = this.effects.wrapping_add(counted().wrapping_sub(before));
+        *this.effects = this.effects.wrapping_add(counted_with_plain_runs().wrapping_sub(before));
         polled.map(|output| (output, *this.effects))
     }
 }
