@@ -28,7 +28,7 @@ use crate::{Letter, LetterKind, Listing, Node};
 ///
 /// It works on any node. Of tables, it knows those that this node has.
 ///
-/// It covers all tenants, also in the call of one. So never pass what it returns to a tenant's user.
+/// In the call of a tenant, it has only the dead letters of that tenant's events and jobs.
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_vocabulary::Context;
+use catga_vocabulary::{Context, Fault};
 
 /// What the program has declared about its tenants.
 #[derive(Debug, Default)]
@@ -33,4 +33,14 @@ impl TenantScope {
             Self::All => None,
         }
     }
+}
+
+/// Refuses the call of a tenant a list of `items` that has those of all tenants.
+pub(crate) fn refuse_tenant(items: &str) -> Result<(), Fault> {
+    if Context::current().tenant.is_none() {
+        return Ok(());
+    }
+    Err(Fault::denied(format!(
+        "a list of {items} has all tenants, so the call of a tenant cannot read it"
+    )))
 }

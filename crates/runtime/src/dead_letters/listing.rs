@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use catga_host::BoxFuture;
-use catga_vocabulary::{Fault, Offset, Timestamp};
+use catga_vocabulary::{Context, Fault, Offset, Timestamp};
 
 use super::Letters;
 use super::queue::{EventQueue, event_of};
@@ -60,7 +60,7 @@ impl<'a> Letters<'a> {
                 LetterId::Table(event) => (EventQueue::of_table(self.node, event.source)?, event),
                 LetterId::Send(name) => {
                     let send = StoredJob::read(journal, name).await?;
-                    let Some(dead) = send.filter(|send| send.record.is_dead_letter()) else {
+                    let Some(dead) = send.filter(|send| is_visible_dead_job(&send.record)) else {
                         return Ok(None);
                     };
                     return self.describe_send(name, dead.offset, dead.record).await.map(Some);
@@ -79,8 +79,26 @@ impl<'a> Letters<'a> {
 
             let first = EventPosition { offset: position.offset, index: event.index };
             let letters = queue.list(first, 1).await?;
-            Ok(letters.into_iter().find(|letter| letter.is_at(position, event.index)))
+            let found = letters.into_iter().find(|letter| letter.is_at(position, event.index));
+            let Some(letter) = found else { return Ok(None) };
+            let is_visible = self.is_visible_event(&letter).await?;
+            Ok(is_visible.then_some(letter))
         })
+    }
+
+    /// False if the current call has a tenant, and the event of `letter` is not that tenant's.
+    async fn is_visible_event(self, letter: &Letter) -> Result<bool, Fault> {
+        let Some(tenant) = Context::current().tenant else { return Ok(true) };
+        let Some(stream) = &letter.stream else { return Ok(false) };
+        let node = &self.node.0;
+        let offset = event_of(letter).offset;
+        let page = node.context.journal.stream_page_before(stream, offset.next(), 1).await?;
+        let Some(event) = page.events.first().filter(|event| event.meta.position.offset == offset)
+        else {
+            return Ok(false);
+        };
+        let event = node.commands.streams.tenants.with_owner(event).await?;
+        Ok(event.meta.tenant.as_deref() == Some(&*tenant))
     }
 
     /// Gives `visit` each dead letter that passes the filters, from the rank `from` on.
@@ -114,8 +132,11 @@ impl<'a> Letters<'a> {
                     let mut letters = queue.list(first, EVENTS_AT_ONCE + 1).await?;
                     next = letters.get(EVENTS_AT_ONCE).map(event_of);
                     letters.truncate(EVENTS_AT_ONCE);
-                    if letters.into_iter().any(&mut is_last) {
-                        return Ok(());
+                    for letter in letters {
+                        let is_visible = self.is_visible_event(&letter).await?;
+                        if is_visible && is_last(letter) {
+                            return Ok(());
+                        }
                     }
                 }
             }
@@ -127,7 +148,7 @@ impl<'a> Letters<'a> {
                     sends.next::<JobRecord>().await?
                 {
                     let is_wanted =
-                        record.is_dead_letter() && self.has_source(&record.command.name);
+                        is_visible_dead_job(&record) && self.has_source(&record.command.name);
                     if is_wanted && is_last(self.describe_send(&name, offset, record).await?) {
                         break;
                     }
@@ -220,4 +241,12 @@ impl<'a> Letters<'a> {
             ..Letter::new(LetterId::Send(name))
         })
     }
+}
+
+/// True for a dead job, unless the current call has a tenant and the job is not that tenant's.
+fn is_visible_dead_job(record: &JobRecord) -> bool {
+    record.is_dead_letter()
+        && Context::current()
+            .tenant
+            .is_none_or(|own| record.context.tenant.as_deref() == Some(&*own))
 }

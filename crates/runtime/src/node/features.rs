@@ -20,7 +20,7 @@ use super::Node;
 use crate::applications::module_move::adopt;
 use crate::applications::shards::saga_search;
 use crate::base::late::Late;
-use crate::base::tenant_rules::TenantScope;
+use crate::base::tenant_rules::{TenantScope, refuse_tenant};
 use crate::calls::origin;
 use crate::command::Running;
 use crate::command::people::{erase, person};
@@ -185,8 +185,9 @@ impl Node {
     /// Lists at most `limit` leases of all nodes, from the name `from` on.
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// `denied` in the call of a tenant. Also when the journal cannot be read.
     pub async fn leases(&self, from: &str, limit: usize) -> Result<Listing<LeaseStatus>, Fault> {
+        refuse_tenant("leases")?;
         let journal = self.0.context.current_journal().await?;
         leases::list(journal, from, limit).await
     }

@@ -6,6 +6,7 @@ mod acting;
 mod golden;
 mod jobs;
 mod keys;
+mod letters;
 mod people;
 mod shards;
 mod streams;

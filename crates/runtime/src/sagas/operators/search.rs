@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 
 use catga_host::BoxFuture;
 use catga_journal::{Filter, Journal, Search, StreamPattern};
-use catga_vocabulary::{Context, Fault, Offset, RecordedEvent, StreamName, Timestamp};
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName, Timestamp};
 
 use super::awaited::awaited;
 use super::seen::{check_seen, seen_now, was_seen};
@@ -45,6 +45,7 @@ use super::summary::{Trouble, summarize, trouble};
 use crate::SearchText;
 use crate::base::context::last_event;
 use crate::base::race::yield_now;
+use crate::base::tenant_rules::refuse_tenant;
 use crate::base::unknown_name::check_known;
 use crate::command::jobs::ids::{SagaParts, saga_stream};
 use crate::command::stored::read;
@@ -182,11 +183,7 @@ impl<'a> Sagas<'a> {
         limit: usize,
         is_spent: IsSpent<'_>,
     ) -> Result<(Vec<(SagaId, SagaRecord)>, FoundSagas), Fault> {
-        if Context::current().tenant.is_some() {
-            return Err(Fault::denied(
-                "a list of sagas has all tenants, so the call of a tenant cannot read it",
-            ));
-        }
+        refuse_tenant("sagas")?;
         let texts = &self.0.scheduler.node.error_texts;
         let mut sagas = Vec::new();
         let mut visit = |name: &str, record: &SagaRecord| {
@@ -324,6 +321,7 @@ impl<'a> Sagas<'a> {
         limit: usize,
         is_spent: IsSpent<'_>,
     ) -> Result<FoundSagas, Fault> {
+        refuse_tenant("sagas")?;
         let journal = self.0.scheduler.journal();
         let start = match from {
             "" => journal.applied().get().next(),
@@ -516,6 +514,7 @@ impl<'a> Sagas<'a> {
     /// When the journal cannot be read.
     #[doc(hidden)]
     pub async fn with_keys(self, keys: &[String], limit: usize) -> Result<Vec<FoundSaga>, Fault> {
+        refuse_tenant("sagas")?;
         let journal = self.0.scheduler.journal();
         let seconds = Vec::from_iter(keys.iter().map(|key| escaped(key)));
         let pattern =
@@ -543,6 +542,7 @@ impl<'a> Sagas<'a> {
         filter: &SagaFilter,
         is_spent: IsSpent<'_>,
     ) -> Result<SagaGroups, Fault> {
+        refuse_tenant("sagas")?;
         let texts = &self.0.scheduler.node.error_texts;
         let seen = seen_now(&self.0.scheduler.commands);
         let mut counts = Vec::new();
