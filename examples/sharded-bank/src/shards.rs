@@ -7,7 +7,7 @@ use catga::applications::{ImportHandle, Shards};
 use catga::prelude::*;
 use utoipa::ToSchema;
 
-use crate::accounts::{Account, Balance, Credit, Debit, Open, Sum, Transfer};
+use crate::accounts::{Account, Balance, Balances, Credit, Debit, Open, Sum, Transfer};
 
 // The messages that one shard may pass on to another.
 contract! { pub(crate) AccountsApi: Open, Debit, Credit, Transfer, Balance, Sum }
@@ -23,6 +23,8 @@ pub(crate) fn shards(count: usize) -> Shards {
         .key(|query: &Balance| query.account)
         // A handler fails if it uses an account of another shard.
         .streams::<Account>()
+        // Each shard has the balances of its own accounts.
+        .projection::<Balances>()
         // The shard that receives this query handles it.
         .local::<GetTotal>()
 }

@@ -161,4 +161,5 @@ pub(crate) fn shards() -> Shards {
         .key(|it: &Notify| it.account)
         .key(|it: &GetTotals| it.account)
         .streams::<Account>()
+        .projection::<Totals>()
 }

@@ -287,6 +287,7 @@ mod projections {
     fn the_totals_add_up() {
         Program::new::<Api>(PROGRAM, |_| page!("builder-1"))
             .keys(|shards| shards.key(|cmd: &Take| cmd.sku.clone()).streams::<Stock>())
+            .needs(declarations!(.projection::<Sales>()))
             .check(async |app| {
                 for sku in 0..12 {
                     app.node().send(Take { sku: sku.to_string(), pieces: 3 }).await.unwrap();

@@ -184,7 +184,7 @@ mod reports {
         let program = Program::new::<Api>(PROGRAM, |_| page!("builder-1")).keys(|shards| {
             shards.key(|cmd: &Place| cmd.order).key(|cmd: &Cancel| cmd.order).streams::<Order>()
         });
-        program.check(async |app| {
+        program.needs(declarations!(.table::<Sales>())).check(async |app| {
             // The second day retries the orders of the first.
             for (day, orders) in [("2030-05-01T23:50:00Z", 0..12), ("2030-05-02T00:01:00Z", 0..20)]
             {

@@ -3,7 +3,9 @@
 
 use std::borrow::Cow;
 
-use catga_vocabulary::{Aggregate, Command, Index, IndexName, Stream, StreamName, key_text};
+use catga_vocabulary::{
+    Aggregate, Command, Index, IndexName, Projection, Stream, StreamName, TableProjection, key_text,
+};
 
 use super::Shards;
 
@@ -47,6 +49,8 @@ pub(super) enum Kind {
     BlindIndex,
     /// An index of an aggregate. The name is `CATEGORY.METHOD`.
     List,
+    Projection,
+    Table,
     /// Also a singleton, which runs under the lease of its name.
     Lease,
     Tag,
@@ -102,6 +106,18 @@ impl Shards {
     /// Declares that a list by this index of an aggregate has only the streams of the shard that reads it.
     pub fn list<A: Aggregate, Parts>(self, index: Index<A, Parts>) -> Self {
         self.declare(Kind::List, &format!("{}.{}", A::CATEGORY, index.name()), Sharded::PerShard)
+    }
+
+    /// Declares that the projection `P` has only the events of the shard that reads it. A query for a total must
+    /// [ask all shards](crate::ImportHandle::ask_all).
+    pub fn projection<P: Projection>(self) -> Self {
+        self.declare(Kind::Projection, P::NAME, Sharded::PerShard)
+    }
+
+    /// Declares that the table `T` has only the events of the shard that reads it, like a
+    /// [`projection`](Self::projection).
+    pub fn table<T: TableProjection>(self) -> Self {
+        self.declare(Kind::Table, T::NAME, Sharded::PerShard)
     }
 
     /// Declares which shard runs the [singleton](crate::Builder::singleton) `name`. Its name is its key. So it runs
@@ -276,6 +292,8 @@ impl Kind {
             Self::Unique => "unique index",
             Self::BlindIndex => "blind index",
             Self::List => "list",
+            Self::Projection => "projection",
+            Self::Table => "table",
             Self::Lease => "lease",
             Self::Tag => "tag",
             Self::Send => "send",
@@ -323,6 +341,11 @@ impl Part<'_> {
                 "a list by the index `{name}` has only the streams of one shard. Let its query ask the right shard or \
                  all shards, and add `.list(…::{})` to the `Shards`",
                 name.rsplit('.').next().unwrap_or(name).to_uppercase()
+            ),
+            Kind::Projection | Kind::Table => format!(
+                "the {word} `{name}` has only the events of one shard. Let its queries ask the right shard or all \
+                 shards, and add `.{word}::<…>()` with its type to the `Shards`",
+                word = self.kind.word()
             ),
             Kind::Lease => format!(
                 "the lease `{name}` can have a holder on each shard. Add `.lease({name:?}, Sharded::ByKey)` to the \

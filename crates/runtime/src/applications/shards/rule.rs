@@ -62,6 +62,18 @@ impl Rule {
         self.require_declaration(Part { kind: Kind::List, name })
     }
 
+    /// Admits the projection `name`. Those of Catga itself are about their own journal.
+    pub(crate) fn admit_projection(&self, name: &str) -> Result<(), Fault> {
+        if name.starts_with("catga.") {
+            return Ok(());
+        }
+        self.require_declaration(Part { kind: Kind::Projection, name })
+    }
+
+    pub(crate) fn admit_table(&self, name: &str) -> Result<(), Fault> {
+        self.require_declaration(Part { kind: Kind::Table, name })
+    }
+
     /// True if this shard runs the singleton `name`. Fails if it is undeclared, or if no shard would run it.
     pub(crate) fn runs_singleton(&self, name: &str) -> Result<bool, Fault> {
         let (declared_name, key) = self.shards.declared_name_and_rest(Kind::Lease, name);

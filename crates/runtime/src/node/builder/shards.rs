@@ -99,6 +99,9 @@ fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
     for indexer in &wiring.indexers.0 {
         admissions.extend(indexer.index_names().iter().map(|name| rule.admit_list(name)));
     }
+    admissions
+        .extend(wiring.projectors.iter().map(|projector| rule.admit_projection(projector.name())));
+    admissions.extend(wiring.tables.iter().map(|table| rule.admit_table(table.definition.name)));
     assembly.singletons.retain(|singleton| {
         rule.runs_singleton(&singleton.name).unwrap_or_else(|refusal| {
             admissions.push(Err(refusal));

@@ -15,6 +15,35 @@ impl Mails {
     }
 }
 
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Bookings(u64);
+
+#[projection(name = "bookings", version = 1)]
+impl Bookings {
+    fn booked(&mut self, _event: &Booked) {
+        self.0 += 1;
+    }
+}
+
+#[test]
+fn a_projection_needs_a_declaration_also_on_one_shard() {
+    for count in [1, 4] {
+        run(1, async |host| {
+            let start = |shards: Shards| {
+                let builder =
+                    shard(&MemoryCalls::new(), &shards.local::<Mail>(), 0).host(host.clone());
+                let builder = builder.service(|wiring| {
+                    wiring.projection::<Bookings>();
+                    Mails
+                });
+                Box::pin(builder.start())
+            };
+            assert_refused(start(hashed(count)).await, "`.projection::<…>()`");
+            start(hashed(count).projection::<Bookings>()).await.expect("it starts");
+        });
+    }
+}
+
 #[tokio::test]
 async fn a_wrong_declaration_is_named() {
     let calls = &MemoryCalls::new();

@@ -205,7 +205,8 @@ pub(in crate::applications) fn program(builder: Builder, plug: Plug, count: usiz
         .key(|it: &Transfer| it.from)
         .key(|it: &Post| it.event().account)
         .key(|it: &Deliver| it.0.event().account)
-        .streams::<Account>();
+        .streams::<Account>()
+        .projection::<Sum>();
     let import = Import::sharded(shards.clone(), |_| plug.clone()).contract::<AccountsApi>();
     match plug.1 {
         Application::Shard(number) => {
