@@ -51,7 +51,8 @@ pub(crate) struct Totals {
 impl Totals {
     /// Adds up the shards that answer within a second, and names the others.
     async fn total(&self, _query: GetTotal) -> Answer<Total> {
-        let answers = self.accounts.ask_all(Sum {}, Duration::from_secs(1)).await?;
+        let accounts = self.accounts.even_if_incomplete();
+        let answers = accounts.ask_all(Sum {}, Duration::from_secs(1)).await?;
         Ok(Total {
             cents: answers.replies.iter().map(|(_shard, cents)| cents).sum(),
             missing: answers.failures.into_iter().map(|(shard, _failure)| shard).collect(),

@@ -194,7 +194,11 @@ impl Node {
 
     /// The handle of this program's import from the other application `application`.
     pub fn import(&self, application: &str) -> ImportHandle {
-        ImportHandle { node: Late::of(&self.0), application: application.to_owned() }
+        ImportHandle {
+            node: Late::of(&self.0),
+            application: application.to_owned(),
+            accepts_incomplete: false,
+        }
     }
 
     /// Shows the applications that copy events of this one.

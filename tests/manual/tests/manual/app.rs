@@ -60,7 +60,6 @@ impl App {
         self.has_asked_all.set(true);
         let import = self.node().import(self.list.name());
         let all = import.ask_all(query, Duration::from_secs(5)).await.unwrap();
-        assert!(all.failures.is_empty());
         all.replies.into_iter().map(|(_shard, reply)| reply).collect()
     }
 

@@ -32,10 +32,10 @@ use crate::{BackupError, Backups, HandedOver, Node};
 /// #[query(name = "account.total", reply = i64)]
 /// struct Total;
 ///
-/// /// Adds up the totals of all shards. Returns `None` if a shard has not replied.
-/// async fn total(node: &Node) -> Result<Option<i64>, Fault> {
+/// /// Adds up the totals of all shards. Fails if a shard has not replied.
+/// async fn total(node: &Node) -> Result<i64, Fault> {
 ///     let all = node.import("accounts").ask_all(Total, Duration::from_secs(2)).await?;
-///     Ok(all.failures.is_empty().then(|| all.replies.iter().map(|(_shard, cents)| cents).sum()))
+///     Ok(all.replies.iter().map(|(_shard, cents)| cents).sum())
 /// }
 /// ```
 #[derive(Clone)]
@@ -43,6 +43,8 @@ pub struct ImportHandle {
     pub(crate) node: Late<NodeInner>,
     /// The name of the imported application, or of a group of shards.
     pub(crate) application: String,
+    /// True if `ask_all` may return the replies of only some shards.
+    pub(crate) accepts_incomplete: bool,
 }
 
 impl ImportHandle {

@@ -10,23 +10,32 @@ use crate::{Asking, CallOptions, ImportHandle};
 /// The answers of all shards to one query. Each answer comes with the application name of its shard, and both lists
 /// are in the order of the shards.
 #[derive(Clone, Debug, PartialEq)]
-#[must_use = "a shard may be down, so check `failures`"]
+#[must_use]
 #[non_exhaustive]
 pub struct ShardAnswers<R, E> {
     /// The shards that have replied.
     pub replies: Vec<(String, R)>,
-    /// The shards that are down, have not answered in time, or have rejected the query.
+    /// The shards that are down, have not answered in time, or have rejected the query. It is empty, unless the query
+    /// was asked [`even_if_incomplete`](ImportHandle::even_if_incomplete).
     pub failures: Vec<(String, Failure<E>)>,
 }
 
 impl ImportHandle {
+    /// The same import, whose [`ask_all`](Self::ask_all) also succeeds if shards fail. It lists them in
+    /// [`failures`](ShardAnswers::failures). Use it where a partial result is better than none.
+    #[must_use]
+    pub fn even_if_incomplete(&self) -> Self {
+        Self { accepts_incomplete: true, ..self.clone() }
+    }
+
     /// Sends `query` to all [shards](super::Shards) of this import, and waits up to `within` for their answers. In a
     /// handler, `within` should be well below the handler's own deadline.
     ///
     /// The replies are not a snapshot, since each shard answers at a different moment.
     ///
     /// # Errors
-    /// `not-found` if this import is not a group of shards, or their contract lacks the query.
+    /// `not-found` if this import is not a group of shards, or their contract lacks the query. If a shard does not reply,
+    /// the code of its fault, or `internal` for a rejection; see [`even_if_incomplete`](Self::even_if_incomplete).
     pub async fn ask_all<M: Query + Clone>(
         &self,
         query: M,
@@ -47,9 +56,35 @@ impl ImportHandle {
         for (answer, application) in asked.await.into_iter().zip(applications) {
             match answer {
                 Ok(reply) => all.replies.push((application.clone(), reply)),
-                Err(failure) => all.failures.push((application.clone(), failure)),
+                Err(failure) if self.accepts_incomplete => {
+                    all.failures.push((application.clone(), failure))
+                }
+                Err(failure) => return Err(missing_reply(application, &failure)),
             }
         }
         Ok(all)
     }
+}
+
+/// The fault of a query to all shards, to which `shard` has not replied.
+#[cold]
+fn missing_reply<E>(shard: &str, failure: &Failure<E>) -> Fault {
+    let explain = |why: &str| {
+        format!(
+            "the shard `{shard}` has not replied: {why}. If a partial result will do, ask through \
+             `.even_if_incomplete()`"
+        )
+    };
+    let Failure::Fault(cause) = failure else {
+        return Fault::internal(explain("it has rejected the query")).of_call();
+    };
+    let mut fault =
+        Fault::new(cause.code(), explain(cause.message())).with_outcome(cause.outcome());
+    if let Some(time) = cause.retry_after() {
+        fault = fault.with_retry_after(time);
+    }
+    if let Some(reason) = cause.reason() {
+        fault = fault.with_reason(reason);
+    }
+    fault.of_call()
 }

@@ -352,7 +352,11 @@ impl Wiring {
     /// Returns a handle to the import of `application`, which decrypts the personal data of that application. The
     /// handle works once the node runs.
     pub fn import(&self, application: &str) -> ImportHandle {
-        ImportHandle { node: self.node.clone(), application: application.to_owned() }
+        ImportHandle {
+            node: self.node.clone(),
+            application: application.to_owned(),
+            accepts_incomplete: false,
+        }
     }
 
     /// Returns a handle to the node that is being built. It works once the node runs.

@@ -154,7 +154,13 @@ fn the_answer_of_all_shards_names_one_that_is_down() {
         let bank = Bank::start(&host, hashed(4)).await;
         bank.nodes[2].shutdown().await;
         for node in [&web(&bank, 4).await, &bank.nodes[1]] {
-            let all = node.import("accounts").ask_all(Number, SECOND).await.expect("imported");
+            let accounts = node.import("accounts");
+            let refused = accounts.ask_all(Number, SECOND).await.expect_err("a reply is missing");
+            assert!(refused.message().contains("`accounts-2` has not replied"), "{refused}");
+            assert!(refused.message().contains("`.even_if_incomplete()`"), "{refused}");
+
+            let all =
+                accounts.even_if_incomplete().ask_all(Number, SECOND).await.expect("imported");
             assert_eq!(all.replies, [0, 1, 3].map(|it| (format!("accounts-{it}"), it)));
             assert_eq!(Vec::from_iter(all.failures.iter().map(|it| &it.0)), ["accounts-2"]);
             assert!(fault(node.ask(Number).await).message().contains("ask_all"));
@@ -170,7 +176,10 @@ fn a_caller_with_a_stale_list_puts_no_account_into_another_journal() {
         let stale = web(&bank, 3).await;
         assert_eq!(fault(stale.send(Greet(2)).await).code(), FaultCode::WrongShard);
         assert_eq!(fault(stale.ask(Find(2)).await).code(), FaultCode::WrongShard);
-        let all = stale.import("accounts").ask_all(Number, SECOND).await.expect("imported");
+        let accounts = stale.import("accounts");
+        let refused = accounts.ask_all(Number, SECOND).await.expect_err("no shard replies");
+        assert_eq!(refused.code(), FaultCode::WrongShard);
+        let all = accounts.even_if_incomplete().ask_all(Number, SECOND).await.expect("imported");
         assert_eq!(all.failures.len(), 3);
         assert!(stale.send(Pay(0, 2)).await.is_err());
         assert_eq!(bank.bookings().await, [vec![-5, 5], vec![], vec![], vec![]]);
@@ -233,8 +242,9 @@ fn a_wrong_address_does_not_count_a_shard_twice() {
         let export = Export::new().contract::<Api>().caller("web").over(calls.of("accounts-1"));
         let bank = Bank { host: host.clone(), calls, nodes: Vec::new() };
         let _first = bank.add(shard(&bank.calls, &hashed(2), 0).export(export)).await;
-        let all =
-            web(&bank, 2).await.import("accounts").ask_all(Number, SECOND).await.expect("imported");
+        let web = web(&bank, 2).await;
+        let accounts = web.import("accounts").even_if_incomplete();
+        let all = accounts.ask_all(Number, SECOND).await.expect("imported");
         assert_eq!(all.replies.len(), 1);
         assert!(all.failures[0].1.to_string().contains("leads to `accounts-0`"), "{all:?}");
     });

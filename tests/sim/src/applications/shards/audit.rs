@@ -99,7 +99,9 @@ fn check_request(world: &World, request: &Request, all: &[Posted]) -> Result<(),
 
 /// The totals of the shards and the shards that have failed, as any application gets them.
 pub(super) async fn ask_all(world: &World) -> Option<(BTreeMap<String, i64>, Vec<String>)> {
-    let ask = async |node: Node| node.import(NAME).ask_all(Total {}, Duration::from_secs(4)).await;
+    let ask = async |node: Node| {
+        node.import(NAME).even_if_incomplete().ask_all(Total {}, Duration::from_secs(4)).await
+    };
     let at = world.pick(&[Application::Report, Application::Teller, world.pick(&world.callees())]);
     let all = world.any(at).call(ask).await?.ok()?;
     Some((all.replies.into_iter().collect(), all.failures.into_iter().map(|it| it.0).collect()))
