@@ -38,8 +38,9 @@ mod survey;
 pub(crate) mod witnesses;
 
 use std::any::Any;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use catga_calls::{Headers, header};
 use catga_vocabulary::{Envelope, Fault, FaultCode, ReadLevel};
 
@@ -59,6 +60,8 @@ pub(crate) struct OwnShard {
     pub(crate) rule: Arc<Rule>,
     /// Searches the other shards for a saga.
     pub(crate) search: saga_search::Search,
+    /// The fingerprint of the placement, if this start has checked all [stored streams](stored_streams) against it.
+    pub(crate) newly_checked: OnceLock<Bytes>,
 }
 
 impl OwnShard {

@@ -325,7 +325,8 @@ impl Starting {
         // Fail if the program is on the wrong journal, before the steps below change that journal. The first check
         // fails if the journal belongs to another shard than the program. The second fails if the program has a module
         // that has moved from this journal to another application.
-        Box::pin(identity::check(journal, self.assembly.shard.as_deref())).await?;
+        Box::pin(identity::check(&*commands.node.host, journal, self.assembly.shard.as_deref()))
+            .await?;
         Box::pin(check_not_handed_over(journal, catalog)).await?;
         // This step matters only while the move of a module to another application is incomplete. If the program from
         // before the move is starting, record that. Its new work makes the data of the move stale, so the move must not

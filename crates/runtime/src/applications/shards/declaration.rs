@@ -105,8 +105,8 @@ impl Shards {
     /// Once `place` has given a number for a key, it must give that number in all releases. So `place` must return
     /// `None` for keys that are reserved for a future shard, such as those of a region that has no shard yet.
     ///
-    /// When the list changes, each shard checks all its declared streams and unique values, and does not start if one
-    /// would move. Other starts check a sample.
+    /// At the first start of each executable or list, a shard checks all its declared streams and unique values, and
+    /// does not start if one would move. Other starts check only a sample, so `place` must not depend on a setting.
     ///
     /// An application with data can become the first shard under its present name, if `place` leaves its keys there.
     pub fn placed(

@@ -23,7 +23,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_host::{BoxFuture, Environment, timeout};
+use catga_host::{BoxFuture, Environment, Host, timeout};
 use catga_journal::{Journal, Survives};
 use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 use futures_util::future::join_all;
@@ -33,7 +33,6 @@ use crate::base::placement::ShardIdentity;
 use crate::calls::Calls;
 use crate::calls::description::Description;
 use crate::calls::origin;
-use crate::command::commit::Writes;
 use crate::command::handled;
 use crate::command::stored::{encode, read};
 use crate::scheduler::conflicts::Conflicts;
@@ -61,7 +60,11 @@ const EMPTY_SHARD: &str = "CATGA_EMPTY_SHARD";
 /// not link their code.
 pub(crate) trait ShardStart: Send + Sync {
     /// Fails if `journal` belongs to another shard, or has keys of other shards. It runs before any work of the node.
-    fn check<'a>(&'a self, journal: &'a dyn Journal) -> BoxFuture<'a, Result<(), Fault>>;
+    fn check<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        journal: &'a dyn Journal,
+    ) -> BoxFuture<'a, Result<(), Fault>>;
 
     /// Records the identity of this shard in the journal. It runs before the node makes or serves calls.
     fn record<'a>(&'a self, calls: &'a Calls) -> BoxFuture<'a, Result<(), Fault>>;
@@ -75,11 +78,12 @@ fn key() -> StreamName {
 /// Fails unless `journal` fits this node. `shard` is `None` if the node belongs to no shard. The journal must then not
 /// belong to one of several shards.
 pub(crate) async fn check(
+    host: &dyn Host,
     journal: &dyn Journal,
     shard: Option<&dyn ShardStart>,
 ) -> Result<(), Fault> {
     match shard {
-        Some(shard) => shard.check(journal).await,
+        Some(shard) => shard.check(host, journal).await,
         // Skip the lookup if `time_ms` is `None`. Such a journal backend does not support the scheduler, and cannot
         // have an identity record.
         None if journal.time_ms().is_none() => Ok(()),
@@ -93,7 +97,11 @@ pub(crate) async fn check(
 }
 
 impl ShardStart for OwnShard {
-    fn check<'a>(&'a self, journal: &'a dyn Journal) -> BoxFuture<'a, Result<(), Fault>> {
+    fn check<'a>(
+        &'a self,
+        host: &'a dyn Host,
+        journal: &'a dyn Journal,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
             let former = recorded_identity(self, journal).await?;
             let was_alone = former.as_ref().is_some_and(|(_, former)| former.is_alone());
@@ -101,7 +109,7 @@ impl ShardStart for OwnShard {
                 check_no_unsharded_data(self, journal, was_alone).await?;
             }
             let has_list_changed = former.is_none_or(|(_, former)| former != self.identity());
-            stored_streams::check(self, journal, has_list_changed).await
+            stored_streams::check(self, host, journal, has_list_changed).await
         })
     }
 
@@ -113,14 +121,20 @@ impl ShardStart for OwnShard {
             loop {
                 let former = recorded_identity(self, calls.journal()).await?;
                 match &former {
-                    Some((_, former)) if *former == own => return Ok(()),
+                    Some((_, former)) if *former == own => {
+                        if let Some(writes) = stored_streams::record_of_check(self) {
+                            // A full journal must not stop the start. The next one checks all names again.
+                            let _ = calls.commands.request_writes(writes).await;
+                        }
+                        return Ok(());
+                    }
                     // The list of shards has grown, which `recorded_identity` has allowed.
                     Some((_, former)) if !former.is_alone() => {}
                     _ if self.number > 0 => confirm_with_first_shard(self, calls).await?,
                     _ => ask_for_objections(self, calls).await?,
                 }
 
-                let mut writes = Writes::default();
+                let mut writes = stored_streams::record_of_check(self).unwrap_or_default();
                 writes.require(key(), former.map(|(offset, _)| offset));
                 self.rule.found_own_ids(&mut writes);
                 writes.put(key(), encode(&own));

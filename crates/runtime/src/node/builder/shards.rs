@@ -5,7 +5,7 @@
 //! one of the shards. A message whose key belongs to that shard then goes to a local service.
 
 use std::any::TypeId;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use catga_vocabulary::{
     DeclaredContract, Dispatch, Format, Identity, Layer, Request, RequestVisitor, StreamName,
@@ -79,7 +79,13 @@ fn check_own_shard(
     }
 
     let rule = Arc::new(Rule::new(shards.clone(), number));
-    Ok(OwnShard { shards, number, rule, search: saga_search::search })
+    Ok(OwnShard {
+        shards,
+        number,
+        rule,
+        search: saga_search::search,
+        newly_checked: OnceLock::new(),
+    })
 }
 
 /// Applies the [`Rule`] of the shard to all that the builder knows, and lets the running node apply it to the rest.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use catga::applications::Sharded;
 use catga::errors::StartError;
@@ -62,6 +63,45 @@ fn an_appended_shard_takes_no_stored_key() {
         assert_refused(start(&host, shards(2, "ann")).await, "`catga.unique/email/ann`");
 
         start(&host, shards(3, "unused")).await.expect("all stored keys stay");
+    });
+}
+
+#[test]
+fn a_new_executable_checks_all_stored_keys_and_a_restart_does_not() {
+    const KEYS: usize = 2500;
+    run(1, async |host| {
+        host.set_build_id(1);
+        let calls = MemoryCalls::new();
+        let node = start_over(&calls, &host, shards(2, "")).await.expect("it starts");
+        let witness = shard(&calls, &shards(2, ""), 1).host(host.clone());
+        let _witness = Box::pin(witness.start()).await.expect("it starts");
+        for number in 0..KEYS {
+            let key = format!("key-{number:04}");
+            act(&node, &key, Deed::Count(key.clone())).await.expect("counted");
+        }
+        node.shutdown().await;
+
+        let checked_by_start = async || {
+            let checked = Arc::new(AtomicUsize::new(0));
+            let counted = checked.clone();
+            let list = Shards::placed("club", ["first", "second"], move |_key| {
+                counted.fetch_add(1, Ordering::Relaxed);
+                Some(0)
+            });
+            let list = keyed(list).streams::<Counter>().index(EMAILS, Sharded::ByKey);
+            start(&host, list).await.expect("all stored keys stay").shutdown().await;
+            checked.load(Ordering::Relaxed)
+        };
+        assert!(checked_by_start().await < KEYS);
+
+        host.set_build_id(2);
+        for _attempt in 0..2 {
+            assert_refused(start(&host, shards(2, "key-2499")).await, "`counter/key-2499`");
+        }
+
+        host.set_build_id(3);
+        assert!(checked_by_start().await >= KEYS);
+        assert!(checked_by_start().await < KEYS);
     });
 }
 
