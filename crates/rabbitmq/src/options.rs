@@ -23,8 +23,8 @@ use crate::{RabbitExchange, RabbitQueue, socket, urls};
 /// read.
 ///
 /// - Each lost connection counts against the `delivery-limit` of a quorum queue, which is 20 by default. After 15
-///   deliveries, an inbox keeps the message as a dead letter. With a lower limit, or for outages of the journal, give
-///   the queue a dead letter exchange.
+///   deliveries, an inbox keeps the message as a dead letter. With a lower limit, give the queue a dead letter
+///   exchange.
 /// - An event for which no queue is bound is a dead letter. If you expect such events, add an alternate exchange.
 /// - A full queue with `reject-publish` stops the outbox. The other queues of that exchange get a copy for each
 ///   attempt.

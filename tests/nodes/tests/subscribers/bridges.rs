@@ -1,5 +1,6 @@
 //! Outboxes and inboxes on simulated machines, with a broker in memory.
 
+mod delivery_limit;
 mod failover;
 mod golden;
 mod identity;

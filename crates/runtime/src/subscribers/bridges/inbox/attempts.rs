@@ -181,7 +181,8 @@ impl Intake<'_> {
         let mut pending = self.prepare(message, &arrival, mapped);
         let mut retries = MessageRetries::default();
         loop {
-            while (self.is_paused)() {
+            // The queue would drop such a message during a long pause.
+            while (self.is_paused)() && !arrival.is_nearly_dropped {
                 self.sleep(POLL_INTERVAL).await?;
             }
 

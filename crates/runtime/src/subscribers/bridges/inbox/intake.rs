@@ -10,6 +10,9 @@
 //! lost, the broker delivers the message again. The inbox then recognizes the id as a duplicate, and only acknowledges
 //! the message. A message without an id takes effect again, and becomes a dead letter if it keeps coming back.
 //!
+//! A broker may drop a message after some deliveries. So an inbox keeps its connection while the journal fails, and
+//! connects again only once the journal can commit.
+//!
 //! # Topics
 //!
 //! Each partition has a [`PartitionIntake`], and all of them run concurrently. The list of partitions is fetched again
@@ -21,6 +24,7 @@ use std::convert::Infallible;
 use std::fmt;
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -76,6 +80,9 @@ pub(crate) struct InboxTarget {
     pub(crate) other_names: Mutex<Vec<String>>,
     /// Set if the source is the program's own database.
     pub(crate) database: Option<Arc<DatabaseWatch>>,
+    /// True from the delivery of a queue's message until it is taken. It outlasts an intake, since an outage of the
+    /// journal may end one intake after the other.
+    has_untaken: AtomicBool,
 }
 
 /// Takes the messages of an inbox while this node owns it.
@@ -113,6 +120,7 @@ impl InboxTarget {
             monitor: BridgeMonitor::default(),
             report_backlog,
             other_names: Mutex::default(),
+            has_untaken: AtomicBool::new(false),
         }
     }
 }
@@ -191,6 +199,18 @@ impl Intake<'_> {
         }
     }
 
+    /// Fails if the journal still cannot commit, after an outage that may have cost a delivery.
+    async fn check_outage_is_over(&self) -> Result<(), Interruption> {
+        let commands = &self.handlers.commands;
+        if self.target.has_untaken.load(Ordering::Relaxed) || !commands.ids.has_session() {
+            // Only a commit shows that: a journal on a full disk has a leader, and serves reads.
+            let empty_effect = commands.committer.commit_writes(Writes::default(), &NO_CONTEXT);
+            race(self.stopped(), empty_effect).await??;
+            self.target.has_untaken.store(false, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
     /// Connects once, and takes messages until an interruption.
     async fn consume(
         &self,
@@ -198,6 +218,7 @@ impl Intake<'_> {
         connection: &mut Connection<'_>,
         unacknowledged: &mut Unacknowledged,
     ) -> Result<Infallible, Interruption> {
+        self.check_outage_is_over().await?;
         let mut deliveries = connection.open(queue.consume()).await?;
         let work = &connection.lane.work;
         loop {
@@ -206,20 +227,29 @@ impl Intake<'_> {
             work.set_waiting(false);
             let Delivery { message, acknowledge } = connection.next(&mut deliveries).await?;
             work.set_waiting(true);
+            self.target.has_untaken.store(true, Ordering::Relaxed);
 
-            let name = match &message.id {
+            let name = || match &message.id {
                 Some(id) => format!("message `{id:.100}`"),
                 None => "a message".to_owned(),
             };
             if unacknowledged.body != message.body {
                 *unacknowledged = Unacknowledged { body: message.body.clone(), effects: 0 };
             }
-            let mut arrival = Arrival::new(work, name);
-            arrival.is_looping = unacknowledged.effects >= EFFECTS_MAX;
             let deliveries =
                 message.header("x-delivery-count").and_then(|count| count.parse().ok());
-            arrival.is_nearly_dropped = deliveries >= Some(DELIVERIES_MAX);
-            if let MessageOutcome::Recorded(_) = self.take(&message, arrival).await? {
+            let outcome = loop {
+                let mut arrival = Arrival::new(work, name());
+                arrival.is_looping = unacknowledged.effects >= EFFECTS_MAX;
+                arrival.is_nearly_dropped = deliveries >= Some(DELIVERIES_MAX);
+                match self.take(&message, arrival).await {
+                    // It is the journal that has failed, so a new connection would only cost a delivery.
+                    Err(Interruption::Failed(error)) => self.back_off(work, &error).await?,
+                    taken => break taken?,
+                }
+            };
+            self.target.has_untaken.store(false, Ordering::Relaxed);
+            if let MessageOutcome::Recorded(_) = outcome {
                 unacknowledged.effects = unacknowledged.effects.saturating_add(1);
             }
 
