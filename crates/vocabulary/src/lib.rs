@@ -8,6 +8,7 @@
 //! [`Service`], and last the [`Registry`], which dispatches without allocating.
 
 mod answer;
+mod cursor_cipher;
 mod fault;
 mod format;
 mod formatting;
@@ -71,6 +72,8 @@ pub use format::{
     ReadBack, ReadBackError, Wire, debug_redacted, encoded, read_back, read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
+#[doc(hidden)]
+pub use cursor_cipher::CursorCipher;
 #[doc(hidden)]
 pub use hash_key::HashKey;
 #[doc(hidden)]

@@ -31,7 +31,7 @@ pub use self::store::{
 };
 pub use self::value::{SqlValue, ToSqlValue};
 use crate::{
-    EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent, TxLink,
+    CursorCipher, EventVisitor, Fault, FaultCode, FoldError, HashKey, Page, Paged, Quarantined, RecordedEvent, TxLink,
     ViewId, ViewSet,
 };
 
@@ -140,6 +140,15 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
     ) -> TableFuture<'_, Result<RowSet, Fault>> {
         let _ = view;
         self.query(query)
+    }
+
+    /// The cipher of the cursors of pages. The default has no secret, and is for the tests of an adapter.
+    ///
+    /// # Errors
+    /// When the secret of the journal cannot be read.
+    #[doc(hidden)]
+    fn cursor_cipher(&self) -> TableFuture<'_, Result<CursorCipher, Fault>> {
+        Box::pin(std::future::ready(Ok(CursorCipher::new(HashKey([0, 0])))))
     }
 
     /// Why the table has stopped, if it has.
@@ -295,7 +304,7 @@ impl<T: TableProjection> Table<T> {
     /// ```
     ///
     /// The reply has a `next` exactly if more rows follow. That cursor has the sort values of the last row, so it works
-    /// on any node, and inserts and deletes do not shift the next page. A client can read these values. A page ends
+    /// on any node, and inserts and deletes do not shift the next page. It is encrypted. A page ends
     /// early rather than exceed 16 MiB, separate rows with equal sort values, or have a very long cursor.
     ///
     /// # The order
@@ -307,10 +316,10 @@ impl<T: TableProjection> Table<T> {
     /// selected columns: with `group by`, the database may read all remaining rows for each page.
     ///
     /// # Cursors
-    /// A cursor belongs to the version of the table, the text of the query from its `from` on, and the parameters. A
-    /// client can replace its sort values, which reach the database only as parameters.
+    /// A cursor belongs to the journal, the version of the table, the text of the query from its `from` on, and the
+    /// parameters. A client can neither read nor change its sort values, but its length tells theirs to 32 bytes.
     ///
-    /// A cursor has two characters for each byte of these values. If they exceed about 500 bytes, the page ends at an
+    /// A cursor has two characters for each byte of these values. If they exceed about 450 bytes, the page ends at an
     /// earlier row with shorter values, if it has one. The server refuses a URL of 64 KiB, and nginx by default one of
     /// 8 KiB. So sort a long text by its beginning: select `substr(name, 1, 100) as sorted`.
     ///
@@ -329,7 +338,8 @@ impl<T: TableProjection> Table<T> {
         params: impl SqlParams,
         page: &Page,
     ) -> Result<Paged<R>, Fault> {
-        let query = PageQuery::new(T::NAME, T::VERSION, sql, params.into_values(), page)?;
+        let cipher = self.reader.cursor_cipher().await?;
+        let query = PageQuery::new(T::NAME, T::VERSION, sql, params.into_values(), page, cipher)?;
         let mut rows = self.rows_of_page(&query).await?;
         let next = query.cut(&mut rows)?;
         let items = rows.read().map_err(|error| self.unreadable(sql, &error))?;
@@ -347,7 +357,7 @@ impl<T: TableProjection> Table<T> {
             Err(fault) if fault.code() == FaultCode::Internal => fault,
             result => return result,
         };
-        // A client may have made a cursor whose values do not fit the types of the columns.
+        // The cursor may be from a query that selects columns of other types under the same names.
         let Some((with_cursor, with_nulls)) = query.cursor_checks() else { return Err(fault) };
         let is_rejected = self.query(with_cursor).await.is_err();
         if is_rejected && self.query(with_nulls).await.is_ok() {

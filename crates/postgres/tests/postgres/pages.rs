@@ -259,7 +259,7 @@ async fn a_malformed_or_foreign_cursor_is_the_fault_of_the_caller() {
 async fn a_cursor_whose_value_postgres_rejects_is_the_fault_of_the_caller() {
     let database = Database::postgres(SCHEMA).await;
     fill(&database).await;
-    // Only the selected columns differ, so the cursors of these queries have valid checksums for each other.
+    // Only the selected columns differ, so the cursors of these queries are valid for each other.
     let sql = |column: &str| {
         format!("select id, {column} as place from orders where customer = $1 order by place, id")
     };

@@ -3,7 +3,8 @@
 //! - The key **of the process** is random at each start, and is kept only in memory. `tx.new_id()` uses it in the
 //!   commands that are called on this node.
 //! - The key **of the journal** is stored in a record, so backups have it too. `saga.id` uses it, and `tx.new_id()` in
-//!   subscribers. It is also the key with which commands that have `Private` fields are hashed.
+//!   subscribers. It is also the key with which commands that have `Private` fields are hashed, and that of the
+//!   cursors of pages.
 //!
 //! A forwarded command carries the key from which its ids derive, so nodes on NATS need TLS to their server.
 //!
@@ -14,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 
 use catga_host::Host;
 use catga_journal::Survives;
-use catga_vocabulary::{Fault, HashKey, Offset, StreamName};
+use catga_vocabulary::{CursorCipher, Fault, HashKey, Offset, StreamName};
 use prost::Message;
 
 use super::commit::Writes;
@@ -86,6 +87,11 @@ impl Secrets {
     /// `None` if the disk was too full to raise a journal from before engine version 7, which has no secret.
     pub(crate) async fn for_hashes(&self) -> Result<Option<HashKey>, Fault> {
         Ok(self.of_journal().await?.map(|secret| secret.key))
+    }
+
+    /// The cipher of the cursors of lists and tables. While the journal has no secret, they work only in this process.
+    pub(crate) async fn for_cursors(&self) -> Result<CursorCipher, Fault> {
+        Ok(CursorCipher::new(self.for_hashes().await?.unwrap_or(self.of_process)))
     }
 
     /// The writes that record a random secret for the journal. They are empty if the journal already has one.

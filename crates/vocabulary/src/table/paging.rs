@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use self::cursor::Cursor;
 use super::sql::{OrderedQuery, SortColumn, check_query};
 use crate::page::LIMIT_MAX;
-use crate::{Fault, FaultCode, Page, RowSet, SqlValue, TableQuery};
+use crate::{CursorCipher, Fault, FaultCode, Page, RowSet, SqlValue, TableQuery};
 
 /// An expression that is true if the database sorts null after all values, as PostgreSQL does and SQLite does not. An
 /// explicit `nulls last` would make them alike, but would not fit an ordinary index.
@@ -39,6 +39,7 @@ pub(super) struct PageQuery<'a> {
     params: Vec<SqlValue>,
     /// Identifies the list, so that the cursor of another list is rejected.
     list_hash: u64,
+    cipher: CursorCipher,
     after: Option<Cursor>,
     limit: usize,
 }
@@ -60,6 +61,7 @@ impl<'a> PageQuery<'a> {
         sql: &'a str,
         params: Vec<SqlValue>,
         page: &Page,
+        cipher: CursorCipher,
     ) -> Result<Self, Fault> {
         // Without this check, a placeholder that has no value would get a value of the cursor.
         check_query(sql, params.len()).map_err(|reason| unpageable(table, sql, reason))?;
@@ -75,12 +77,12 @@ impl<'a> PageQuery<'a> {
         let after = match page.after.as_deref() {
             None | Some("") => None,
             Some(text) => {
-                let cursor = Cursor::decode(text, list_hash, ordered.order.len());
+                let cursor = Cursor::decode(text, &cipher, list_hash, ordered.order.len());
                 Some(cursor.ok_or_else(foreign_cursor)?)
             }
         };
         let limit = page.limit.clamp(1, LIMIT_MAX);
-        Ok(Self { table, sql, ordered, params, list_hash, after, limit })
+        Ok(Self { table, sql, ordered, params, list_hash, cipher, after, limit })
     }
 
     /// The query for the rows of the page, and one more that shows whether another page follows.
@@ -132,7 +134,7 @@ impl<'a> PageQuery<'a> {
             if last.rank == rows[len].rank {
                 continue;
             }
-            let next = last.cursor().encode(self.list_hash);
+            let next = last.cursor().encode(&self.cipher, self.list_hash);
             if next.len() <= SHORT_CURSOR_MAX {
                 return Some((len, next));
             }

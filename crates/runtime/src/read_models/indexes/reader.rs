@@ -19,7 +19,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_journal::segment::SegmentError;
 use catga_journal::store::{KeyRange, Snapshot};
-use catga_vocabulary::{Fault, FaultCode, StreamName, TwoWayPaged, decode_integer};
+use catga_vocabulary::{CursorCipher, Fault, FaultCode, StreamName, TwoWayPaged, decode_integer};
 
 use self::cursor::{Cursors, Side};
 use self::matches::{Found, Matches, Scope};
@@ -338,11 +338,12 @@ impl Reader<'_> {
     /// Reads the states next to the cursor `after`, or else the first ones. A cursor can only narrow the selection.
     pub(crate) async fn page(
         &self,
-        node: &NodeContext,
+        commands: &Commands,
         after: Option<&str>,
         limit: ReadLimit,
     ) -> Result<TwoWayPaged<AnyState>, Fault> {
-        let cursors = self.cursors(node);
+        let node = &*commands.node;
+        let cursors = self.cursors(node, commands.secrets.for_cursors().await?);
         let cursor = after.map(|text| cursors.read(text)).transpose()?;
         let mut scope = self.whole();
         scope.wanted = (limit.states as u64).saturating_add(1);
@@ -365,6 +366,9 @@ impl Reader<'_> {
             }
             other => other?,
         };
+        if !limit.may_end_early {
+            return Ok(TwoWayPaged { items: run.states, next: None, previous: None });
+        }
 
         let back = match &cursor {
             Some(cursor) => Some(cursors.write(cursor.side.opposite(), &cursor.place)),
@@ -403,7 +407,7 @@ impl Reader<'_> {
                 Found::Limit if self.selection.index.is_none() => {
                     return Ok(Run { last: Some(matches.current.place), ..run });
                 }
-                // In another order, a place has a value. That of a miss is not for the caller to see.
+                // In another order, a place has a value, and a cursor would tell how long that of a miss is.
                 Found::Limit if run.states.is_empty() => break,
                 Found::Limit => return Ok(run),
             }
@@ -422,7 +426,7 @@ impl Reader<'_> {
     }
 
     /// A cursor has no meaning in the journal of another shard, or after a change of the index method.
-    fn cursors(&self, node: &NodeContext) -> Cursors<'_> {
+    fn cursors(&self, node: &NodeContext, cipher: CursorCipher) -> Cursors<'_> {
         let definition = &self.source.generation.definition;
         let mut order = format!("{} {} ", node.journal.incarnation(), definition.category);
         let mut methods = definition.indexing.methods.iter();
@@ -431,6 +435,6 @@ impl Reader<'_> {
             (method.describe)(&mut order);
         }
         let wall_ms = node.host.wall_ms();
-        Cursors::new(&self.source, self.selection, &self.range, order, wall_ms)
+        Cursors::new(&self.source, self.selection, &self.range, order, cipher, wall_ms)
     }
 }

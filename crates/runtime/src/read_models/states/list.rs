@@ -244,6 +244,9 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     /// As with [`Page::of`], its limit is 1 to 1,000 aggregates. It also ends once it has 16 MiB, or has
     /// [examined](Self::examine_at_most) too many entries. So only a `next` of `None` means that the list has ended.
     ///
+    /// The cursor is encrypted. A client can neither read nor change its value, but its length tells that of the value
+    /// to 32 bytes.
+    ///
     /// # Errors
     /// `invalid-message` if [`after`](Page::after) is not from this list: its index, tenant, values, range, filters and
     /// direction. A range of times may move between pages, unless it gains entries before the cursor. An end that
@@ -398,7 +401,7 @@ impl UntypedList {
         Box::pin(async move {
             let running = self.source.node.get()?;
             let commands = running.commands();
-            self.reader(commands).await?.page(&commands.node, after, limit).await
+            self.reader(commands).await?.page(commands, after, limit).await
         })
     }
 

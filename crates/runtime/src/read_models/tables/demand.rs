@@ -11,7 +11,7 @@ use std::time::Duration;
 use catga_host::timeout;
 use catga_journal::Watermark;
 use catga_vocabulary::{
-    Fault, Offset, Quarantined, ReadTable, RowSet, TableFuture, TableQuery, ViewId,
+    CursorCipher, Fault, Offset, Quarantined, ReadTable, RowSet, TableFuture, TableQuery, ViewId,
 };
 
 use super::TableState;
@@ -133,6 +133,13 @@ impl ReadTable for TableReader {
         Box::pin(async move {
             self.catch_up().await?;
             self.table.guarded_query(query, view).await
+        })
+    }
+
+    fn cursor_cipher(&self) -> TableFuture<'_, Result<CursorCipher, Fault>> {
+        Box::pin(async move {
+            let secrets = self.node.get()?.commands().secrets.clone();
+            secrets.for_cursors().await
         })
     }
 

@@ -1,15 +1,12 @@
 //! The text of a cursor, which a client sends back.
 //!
-//! It is hexadecimal: one byte for the order of nulls, the values, and a checksum. A value is a byte with its type, and
-//! then 8 bytes of a number, or 4 bytes of a length and the content. The hash of the list is the seed of the checksum.
-//! That is no signature: a client can make a cursor, which only chooses where in its list a page begins.
+//! It is [encrypted](CursorCipher), and has the hash of its list, one byte for the order of nulls, and the values. A
+//! value is a byte with its type, and then 8 bytes of a number, or 4 bytes of a length and the content.
 
 #[cfg(test)]
 mod fuzz;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-use crate::SqlValue;
+use crate::{CursorCipher, SqlValue};
 
 const NULL: u8 = 0;
 const INTEGER: u8 = 1;
@@ -27,30 +24,26 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) fn encode(&self, list_hash: u64) -> String {
-        let mut bytes = vec![u8::from(self.sorts_null_last)];
+    pub(super) fn encode(&self, cipher: &CursorCipher, list_hash: u64) -> String {
+        let mut bytes = list_hash.to_be_bytes().to_vec();
+        bytes.push(u8::from(self.sorts_null_last));
         for value in &self.values {
             write_value(&mut bytes, value);
         }
-        bytes.extend(checksum(&bytes, list_hash));
-        hex::encode(bytes)
+        cipher.encrypt(bytes)
     }
 
     /// None unless `text` is a cursor of this list, with `len` values.
-    pub(super) fn decode(text: &str, list_hash: u64, len: usize) -> Option<Self> {
-        let bytes = hex::decode(text).ok()?;
-        let (mut rest, sum) = bytes.split_last_chunk::<8>()?;
-        if *sum != checksum(rest, list_hash) {
+    pub(super) fn decode(text: &str, cipher: &CursorCipher, list_hash: u64, len: usize) -> Option<Self> {
+        let bytes = cipher.decrypt(text)?;
+        let mut rest = bytes.as_slice();
+        if take::<8>(&mut rest)? != list_hash.to_be_bytes() {
             return None;
         }
         let sorts_null_last = take::<1>(&mut rest)? == [1];
         let values = (0..len).map(|_| read_value(&mut rest)).collect::<Option<_>>()?;
         rest.is_empty().then_some(Self { sorts_null_last, values })
     }
-}
-
-fn checksum(bytes: &[u8], list_hash: u64) -> [u8; 8] {
-    xxh3_64_with_seed(bytes, list_hash).to_be_bytes()
 }
 
 fn write_value(bytes: &mut Vec<u8>, value: &SqlValue) {

@@ -136,7 +136,7 @@ fn a_read_that_examines_too_much_ends_its_page_or_is_refused() {
         }
         assert_eq!((ids(&page.items), page.next), (vec![42], None));
 
-        // Here a cursor would show the value of an order that the filters hide.
+        // Here a cursor would tell the length of a value that the filters hide.
         let by_due = states.by(Filtered::DUE).filter(Filtered::CUSTOMER, "ann");
         let by_due = by_due.filter(Filtered::IS_EVEN, true).examine_at_most(8);
         assert_eq!(code(by_due.page(&page_after(None, 5)).await), Some(FaultCode::AnswerTooLarge));
@@ -187,9 +187,8 @@ fn a_cursor_belongs_to_its_filters_whose_times_may_follow_the_clock() {
         for same in [list(&["bob", "ann"], 1000), list(&["ann", "bob"], 1600)] {
             assert_eq!(ids(&same.page(&second).await.expect("a page").items), [2]);
         }
-        // The mark and the two times take 40 digits.
         let cursor = second.after.clone().expect("more pages");
-        for length in 1..40 {
+        for length in 1..cursor.len() {
             let cut = page_after(Some(cursor[..length].to_owned()), 1);
             let refused = list(&["ann", "bob"], 1000).page(&cut).await;
             assert_eq!(code(refused), Some(FaultCode::InvalidMessage), "{length}");

@@ -63,6 +63,9 @@ fn write(golden: &Path) {
     });
 }
 
+/// The stored cursors with fewer digits are from before cursors were encrypted.
+const ENCRYPTED_CURSOR_MIN: usize = 96;
+
 /// Checks the lists of a node on the data in `golden`. Returns true if the node has continued the files.
 fn check(golden: &Path) -> bool {
     run(2, async |host| {
@@ -76,7 +79,14 @@ fn check(golden: &Path) -> bool {
         let list = orders.by(Stored::STATUS_AND_CENTS);
         assert_eq!(listed!(list.clone()), [5, 4, 2, 6, 3, 1]);
         let cursor = fs::read_to_string(golden.join("cursor.txt")).expect("a file");
-        let page = list.page(&page_after(Some(cursor), 2)).await.expect("a page");
+        let mut page = list.page(&page_after(Some(cursor.clone()), 2)).await;
+        if cursor.len() < ENCRYPTED_CURSOR_MIN {
+            // A client could make such a cursor, and so search for a hidden value.
+            assert_eq!(page.err().map(|fault| fault.code()), Some(FaultCode::InvalidMessage));
+            let first = list.page(&page_after(None, 2)).await.expect("a page");
+            page = list.page(&page_after(first.next, 2)).await;
+        }
+        let page = page.expect("a page");
         assert_eq!(ids(&page.items), [2, 6]);
         let is_continued = FOLDED_ORDERS.get() == 0;
 
@@ -94,7 +104,7 @@ fn stored(name: &str) -> PathBuf {
 }
 
 #[test]
-fn data_and_cursors_of_an_earlier_release_give_the_same_lists() {
+fn data_of_an_earlier_release_gives_the_same_lists() {
     check(&stored("aggregate-indexes"));
     check(&stored("indexes-of-owners"));
 }

@@ -173,7 +173,7 @@ fn a_cursor_works_on_each_node_and_after_a_rebuild() {
 }
 
 #[test]
-fn a_cursor_of_another_list_is_refused_and_a_changed_one_stays_within_its_list() {
+fn a_cursor_of_another_list_or_a_changed_one_is_refused() {
     run(1, async |host| {
         let node = start_in_memory(&host, shop()).await;
         place_four(&node).await;
@@ -190,13 +190,11 @@ fn a_cursor_of_another_list_is_refused_and_a_changed_one_stays_within_its_list()
         }
 
         let text = cursor.expect("more pages");
-        for length in (0..=text.len()).step_by(2) {
+        for length in (2..text.len()).step_by(2) {
             for (end, list) in [("", of_ann.clone()), ("ffff", of_ann.clone().rev())] {
                 let changed = format!("{}{end}", &text[..length]);
-                match list.page(&page_after(Some(changed.clone()), 9)).await {
-                    Ok(page) => assert!(!ids(&page.items).contains(&2), "{changed}"),
-                    Err(refusal) => assert_eq!(refusal.code(), FaultCode::InvalidMessage),
-                }
+                let refusal = list.page(&page_after(Some(changed), 9)).await.err();
+                assert_eq!(refusal.map(|fault| fault.code()), Some(FaultCode::InvalidMessage));
             }
         }
     });
@@ -266,5 +264,20 @@ fn a_cursor_is_refused_after_a_change_of_the_index_method() {
         let list = node.states::<ByDoubledCents>().by(ByDoubledCents::CENTS);
         let refusal = list.page(&second).await.map(drop).expect_err("the values have changed");
         assert_eq!(refusal.code(), FaultCode::InvalidMessage);
+    });
+}
+
+#[test]
+fn a_cursor_shows_neither_a_value_nor_the_size_of_a_number() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, commands().aggregate::<ByCents>()).await;
+        for (id, cents) in [(1, 5), (2, 0x12_3456_789a), (3, i64::MAX)] {
+            place(&node, id, "ann", cents).await;
+        }
+        let list = node.states::<ByCents>().by(ByCents::CENTS);
+        let small = list.page(&page_after(None, 1)).await.expect("a page").next.expect("more");
+        let large = list.page(&page_after(None, 2)).await.expect("a page").next.expect("more");
+        assert!(!large.contains("123456789a"), "{large}");
+        assert_eq!(small.len(), large.len());
     });
 }

@@ -60,6 +60,8 @@ fn another_node_continues_a_list_with_the_newest_rows() {
         }
         let first = nodes[0].ask(list(None)).await.expect("a page");
         assert_eq!(first.items, [line("tea", 9), line("milk", 7)]);
+        let milk_in_hex = "6d696c6b";
+        assert!(first.next.as_ref().is_some_and(|next| !next.contains(milk_in_hex)));
 
         sell(&nodes[0], "wine", &[20]).await;
         sell(&nodes[0], "salt", &[1]).await;

@@ -1,6 +1,6 @@
 //! The cursors of a list.
 //!
-//! A cursor has these parts, in hex:
+//! A cursor has these parts, which are [encrypted](CursorCipher) together:
 //! 1. a *mark* of four bytes, which is a hash of the list, and whose last two bits also tell the [`Side`];
 //! 2. if a filter is a range of times: the clock, and each end of such a filter;
 //! 3. if the order is by a range of times: the [`WalkStart`];
@@ -9,7 +9,7 @@
 use std::ops::Bound;
 
 use catga_journal::store::{Direction, KeyRange};
-use catga_vocabulary::{AFTER_ALL_KEYS, Fault, FilterValues, decode_integer, payload_hash};
+use catga_vocabulary::{AFTER_ALL_KEYS, CursorCipher, Fault, FilterValues, decode_integer, payload_hash};
 
 use super::Source;
 use super::selection::{Filter, FilterKind, Selection, reversed};
@@ -68,8 +68,7 @@ pub(super) struct Cursors<'a> {
     selection: &'a Selection,
     range: &'a KeyRange,
     mark: u32,
-    /// The mark in the cursors of earlier releases, which names only the index.
-    former_mark: u32,
+    cipher: CursorCipher,
     wall_ms: u64,
     /// The ends of the filters by times.
     times: Vec<u64>,
@@ -83,9 +82,9 @@ impl<'a> Cursors<'a> {
         selection: &'a Selection,
         range: &'a KeyRange,
         order: String,
+        cipher: CursorCipher,
         wall_ms: u64,
     ) -> Self {
-        let former_mark = payload_hash(order.as_bytes()) as u32;
         let description = describe(selection, order.into_bytes(), source.tenant.as_deref());
         let mark = payload_hash(&description) as u32;
         let first_end = match selection.direction {
@@ -95,7 +94,7 @@ impl<'a> Cursors<'a> {
         let first_end = &first_end[selection.equal.len()..];
         let start = selection.encode_time.map(|encode| WalkStart::new(first_end, encode, wall_ms));
         let times = selection.filters.iter().flat_map(time_ends).flatten().collect();
-        Self { source, selection, range, mark, former_mark, wall_ms, times, start }
+        Self { source, selection, range, mark, cipher, wall_ms, times, start }
     }
 
     pub(super) fn write(&self, side: Side, place: &[u8]) -> String {
@@ -108,11 +107,11 @@ impl<'a> Cursors<'a> {
             start.write(&mut cursor);
         }
         cursor.extend(place);
-        hex::encode(cursor)
+        self.cipher.encrypt(cursor)
     }
 
     pub(super) fn read(&self, text: &str) -> Result<Cursor, Fault> {
-        let bytes = hex::decode(text.trim()).unwrap_or_default();
+        let bytes = self.cipher.decrypt(text.trim()).unwrap_or_default();
         // A cursor beyond the end of the list would hide all of it.
         let is_in_list = |cursor: &Cursor| {
             let is_before_end = match self.selection.direction {
@@ -129,10 +128,7 @@ impl<'a> Cursors<'a> {
     fn parse(&self, bytes: &[u8]) -> Result<Option<Cursor>, Fault> {
         let Some((mark, rest)) = bytes.split_first_chunk() else { return Ok(None) };
         let mark = u32::from_be_bytes(*mark);
-        let Some(&side) = Side::ALL.get((mark ^ self.mark) as usize) else {
-            let is_former = mark == self.former_mark && self.selection.filters.is_empty();
-            return Ok(is_former.then(|| Cursor { side: Side::After, place: rest.to_vec() }));
-        };
+        let Some(&side) = Side::ALL.get((mark ^ self.mark) as usize) else { return Ok(None) };
         let Some(rest) = self.after_times(rest) else { return Ok(None) };
         Ok(self.after_start(rest)?.map(|place| Cursor { side, place: place.to_vec() }))
     }

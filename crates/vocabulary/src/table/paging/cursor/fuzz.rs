@@ -1,7 +1,7 @@
 use catga_fuzz::Choices;
 
-use super::{Cursor, checksum};
-use crate::SqlValue;
+use super::Cursor;
+use crate::{CursorCipher, HashKey, SqlValue};
 
 fn any_value(choices: &mut Choices<'_>) -> SqlValue {
     match choices.below(5) {
@@ -21,20 +21,21 @@ fn a_cursor_is_decoded_only_unchanged_and_in_its_list() {
         let len = 1 + choices.below(3);
         let values = (0..len).map(|_| any_value(&mut choices)).collect();
         let cursor = Cursor { sorts_null_last: choices.flip(), values };
-        let text = cursor.encode(list);
-        assert_eq!(Cursor::decode(&text, list, len), Some(cursor));
-        assert_eq!(Cursor::decode(&text, list ^ 1, len), None);
-        assert_eq!(Cursor::decode(&text, list, len - 1), None);
+        let cipher = CursorCipher::new(HashKey([1, 2]));
+        let text = cursor.encode(&cipher, list);
+        assert_eq!(Cursor::decode(&text, &cipher, list, len), Some(cursor));
+        assert_eq!(Cursor::decode(&text, &cipher, list ^ 1, len), None);
+        assert_eq!(Cursor::decode(&text, &cipher, list, len - 1), None);
 
         let mut changed = hex::decode(&text).expect("hexadecimal");
         choices.change(&mut changed);
         let changed_text = hex::encode(&changed);
-        assert_eq!(Cursor::decode(&changed_text, list, len).is_some(), changed_text == text);
+        assert_eq!(Cursor::decode(&changed_text, &cipher, list, len).is_some(), changed_text == text);
 
-        // A client can correct the checksum.
-        changed.truncate(changed.len().saturating_sub(8));
-        changed.extend(checksum(&changed, list));
-        let forged = Cursor::decode(&hex::encode(&changed), list, len);
-        assert!(forged.is_none_or(|forged| forged.values.len() == len));
+        // Another release may write other content with the same secret.
+        let mut content = cipher.decrypt(&text).expect("unchanged");
+        choices.change(&mut content);
+        let other = Cursor::decode(&cipher.encrypt(content), &cipher, list, len);
+        assert!(other.is_none_or(|other| other.values.len() == len));
     });
 }
