@@ -180,9 +180,10 @@ async fn back_up(data: &Path, backups: &Path, minutes: u64) -> Result<u64> {
     }
     progress_bar.finish_and_clear();
 
-    let mut kept = node.events().of::<Placed>().after(filled).page(1).await?;
+    let placed = || node.events().of::<Placed>().even_if_incomplete();
+    let mut kept = placed().after(filled).page(1).await?;
     while kept.events.is_empty() && kept.has_more {
-        kept = node.events().of::<Placed>().resume(kept.next).page(1).await?;
+        kept = placed().resume(kept.next).page(1).await?;
     }
     if let Some(oldest) = kept.events.first() {
         let age = Duration::from_millis(host.wall_ms().saturating_sub(oldest.meta.at.as_millis()));

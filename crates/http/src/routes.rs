@@ -173,7 +173,7 @@ impl Routes {
     ///
     /// Each event has the fields `id`, `version`, `name`, `at` and `data`, which is the event in its current shape.
     /// After a restore, a stream with an earlier `Last-Event-ID` begins anew with `event: reset`, and a page with such
-    /// an `after` gets 422.
+    /// an `after` gets 422. A stream also begins anew if events after its id are forgotten, and such a page gets 404.
     ///
     /// Every client may read every stream, and no layer of the node sees that. So this is an error on a server with
     /// [callers](Self::callers) or a [principal](Self::principal), and on a node with layers. Use

@@ -13,7 +13,7 @@
 //! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
 //! | how recent a read is | [`reads`] |
 //! | the keys that other systems get | [`key_stamps`] |
-//! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
+//! | reading the history | [`history_cursor`], [`followers`], [`forgotten`], [`misses`], [`search_text`] |
 //! | checks of names and stored data | [`message_type`], [`stamp`], [`unknown_name`] |
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
 //! | encodings and files | [`payload_json`], [`typed_json`], [`named_files`] |
@@ -27,6 +27,7 @@ pub(crate) mod error_texts;
 pub(crate) mod failure_events;
 pub(crate) mod findings;
 pub(crate) mod followers;
+pub(crate) mod forgotten;
 pub(crate) mod history_cursor;
 pub(crate) mod key_stamps;
 pub(crate) mod late;

@@ -140,13 +140,18 @@ pub(super) async fn try_catch_up(node: &Node) {
 async fn events(request: &mut AdminRequest) -> Answer {
     try_catch_up(&request.node).await;
     let mut parameters = Parameters::of(&request.head);
-    let mut events = request.node.events().all_tenants();
+    let mut events = kept_events(&request.node);
     let mut version = None;
     if let Some(stream) = stream_in(&request.node, &mut parameters, &request.head).await? {
         events = events.stream_named(stream);
         version = parameters.one("version", parameters::version);
     }
     read(events, version, parameters, request).await
+}
+
+/// An operator looks at what the journal still has, from any place.
+fn kept_events(node: &Node) -> Events {
+    node.events().all_tenants().even_if_incomplete()
 }
 
 /// Skips the `events` of a stream that are before `version`.
@@ -186,7 +191,7 @@ async fn stream(request: &mut AdminRequest) -> Answer {
     try_catch_up(&request.node).await;
     let stream =
         existing_stream(&request.node, &request.param("category"), &request.param("key")).await?;
-    let events = request.node.events().all_tenants().stream_named(stream);
+    let events = kept_events(&request.node).stream_named(stream);
     read(events, None, Parameters::of(&request.head), request).await
 }
 
@@ -202,14 +207,11 @@ async fn effect(request: &mut AdminRequest) -> Answer {
         let what =
             format!("nothing is recorded at {position}: this node has applied up to {applied}");
         // `events` fails with a better error if the position belongs to another incarnation.
-        request.node.events().all_tenants().after(position).page(1).await?;
+        kept_events(&request.node).after(position).page(1).await?;
         return Err(Rejection::Missing(what));
     }
     let beside = |offset| Position { offset: Offset(offset), ..position };
-    let mut events = request
-        .node
-        .events()
-        .all_tenants()
+    let mut events = kept_events(&request.node)
         .after(beside(offset.0 - 1))
         .before(beside(offset.0 + 1));
     let mut all = Vec::new();

@@ -18,7 +18,7 @@ pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event
 /// Keeps a silent connection open.
 pub(crate) const COMMENT: &str = ":\n\n";
 
-/// Tells a client that its event id predates a restore, and clears that id.
+/// Tells a client that its event id predates a restore or forgotten events, and clears that id.
 pub(crate) const RESET: &str = "event: reset\nid:\ndata: {}\n\n";
 
 /// True if the client prefers a stream to JSON.

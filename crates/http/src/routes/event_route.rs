@@ -166,6 +166,7 @@ impl EventRoute {
         let events = if is_local { events.local() } else { events };
         let route = Arc::clone(self);
         let reader = AdmittedRequest { route, stream, request, admitted, context, level, trace };
+        let is_reset = is_reset || (is_stream && lacks_events(&events, after).await);
         let events = match after {
             Some(after) if !(is_reset && is_stream) => events.after(after),
             _ => events,
@@ -185,6 +186,13 @@ impl EventRoute {
         let values: Vec<_> = path.iter().map(|(_, text)| text).collect();
         Ok(StreamName::new(self.writers.category, &self.key.key(&values)?))
     }
+}
+
+/// True if events after the cursor are forgotten. A browser would repeat a request that fails for ever.
+async fn lacks_events(events: &Events, after: Option<HistoryCursor>) -> bool {
+    let Some(after) = after else { return false };
+    let rest = events.clone().after(after);
+    rest.page(1).await.is_err_and(|fault| fault.code() == FaultCode::Forgotten)
 }
 
 impl AdmittedRequest {

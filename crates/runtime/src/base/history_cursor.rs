@@ -28,9 +28,16 @@ pub struct HistoryCursor {
     position: Position,
     /// The index of the event within the effect. `None` if the cursor stands for the whole effect.
     index: Option<u32>,
+    /// The events up to this offset may have been forgotten before the read began at the start of the history. Zero
+    /// once the cursor has passed them.
+    excused_upto: Offset,
 }
 
 impl HistoryCursor {
+    fn new(position: Position, index: Option<u32>) -> Self {
+        Self { position, index, excused_upto: Offset::ZERO }
+    }
+
     /// The position of the effect.
     pub fn position(self) -> Position {
         self.position
@@ -59,7 +66,22 @@ impl HistoryCursor {
         let index =
             if scan.is_back { scan.index } else { scan.index.and_then(|next| next.checked_sub(1)) };
         let offset = if index.is_some() { scan.next_offset() } else { scan.at };
-        Self { position: Position { offset, ..self.position }, index }
+        Self::new(Position { offset, ..self.position }, index)
+    }
+
+    /// The same place, whose reader does not expect the forgotten events up to `offset`.
+    pub(crate) fn excusing(self, offset: Offset) -> Self {
+        let excused_upto = if offset > self.offset_after() { offset } else { Offset::ZERO };
+        Self { excused_upto, ..self }
+    }
+
+    pub(crate) fn excused_upto(self) -> Offset {
+        self.excused_upto
+    }
+
+    /// A forward reader misses something if an event of the effects after the returned offset is forgotten.
+    pub(crate) fn expects_all_after(self) -> Offset {
+        self.offset_after().max(self.excused_upto)
     }
 
     /// To read the events after this cursor, read the effects after the returned offset.
@@ -99,13 +121,13 @@ fn previous(offset: Offset) -> Offset {
 
 impl From<Position> for HistoryCursor {
     fn from(position: Position) -> Self {
-        Self { position, index: None }
+        Self::new(position, None)
     }
 }
 
 impl From<&EventMeta> for HistoryCursor {
     fn from(event: &EventMeta) -> Self {
-        Self { position: event.position, index: Some(event.index) }
+        Self::new(event.position, Some(event.index))
     }
 }
 
@@ -120,6 +142,9 @@ impl fmt::Display for HistoryCursor {
         write!(f, "{}", self.position)?;
         if let Some(index) = self.index {
             write!(f, ".{index}")?;
+        }
+        if self.excused_upto > Offset::ZERO {
+            write!(f, "~{}", self.excused_upto.0)?;
         }
         Ok(())
     }
@@ -137,18 +162,22 @@ impl FromStr for HistoryCursor {
     type Err = ParseCursorError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parse_position = |text: &str| text.parse::<Position>().map_err(|_| ParseCursorError);
-        let Some((position, index)) = text.split_once('.') else {
-            return Ok(Self { position: parse_position(text)?, index: None });
+        let (place, excused) = text.split_once('~').unwrap_or((text, "0"));
+        let (position, index) = match place.split_once('.') {
+            Some((position, index)) => (position, Some(parse_number(index)?)),
+            None => (place, None),
         };
-
-        // `parse` alone would accept a sign, as in `+1`.
-        if !index.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(ParseCursorError);
-        }
-        let index = index.parse().map_err(|_| ParseCursorError)?;
-        Ok(Self { position: parse_position(position)?, index: Some(index) })
+        let position = position.parse::<Position>().map_err(|_| ParseCursorError)?;
+        Ok(Self::new(position, index).excusing(Offset(parse_number(excused)?)))
     }
+}
+
+fn parse_number<N: FromStr>(text: &str) -> Result<N, ParseCursorError> {
+    // `parse` alone would accept a sign, as in `+1`.
+    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(ParseCursorError);
+    }
+    text.parse().map_err(|_| ParseCursorError)
 }
 
 #[cfg(test)]
@@ -157,14 +186,14 @@ mod tests {
 
     #[test]
     fn a_cursor_round_trips_as_text() {
-        for text in ["1a2b-0-ff", "1a2b-0-ff.0", "1a2b-0-ff.4294967295"] {
+        for text in ["1a2b-0-ff", "1a2b-0-ff.0", "1a2b-0-ff.4294967295", "1a2b-0-ff.3~300"] {
             assert_eq!(
                 text.parse::<HistoryCursor>().map(|cursor| cursor.to_string()),
                 Ok(text.into())
             );
         }
         for text in
-            ["", "1a2b", "1a2b-0-ff.", "1a2b-0-ff.+1", "1a2b-0-ff.4294967296", "1a2b-0-ff.1.2"]
+            ["", "1a2b", "1a2b-0-ff.", "1a2b-0-ff.+1", "1a2b-0-ff.4294967296", "1a2b-0-ff.1.2", "1a2b-0-ff~"]
         {
             assert_eq!(text.parse::<HistoryCursor>(), Err(ParseCursorError), "{text:?}");
         }

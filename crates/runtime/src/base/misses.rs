@@ -1,12 +1,12 @@
 //! Detects and reports *misses*: events that retention *forgot* (removed from the history) before a reader had read
 //! them.
 //!
-//! Retention forgets the events of ended streams after a while, and does not wait for every reader. So each reader
-//! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. A subscriber also
-//! pauses.
+//! Retention forgets the events of ended streams after a while, and does not wait for every reader. So each view and
+//! subscriber passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. A
+//! subscriber also pauses.
 
-use catga_journal::{Journal, KeptFrom};
-use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
@@ -68,11 +68,11 @@ impl MissCheck {
         has_forgotten: impl Future<Output = Result<bool, Fault>>,
     ) {
         if self.may_miss(journal, after) {
-            self.report(has_forgotten.await, after, None);
+            self.report(has_forgotten.await, after);
         }
     }
 
-    /// Checks a page that a subscriber has read, as [`selected_page`](Self::selected_page) does. After a miss, it
+    /// Checks a page that a subscriber has read, which covers the offsets `(after, upto]` of `range`. After a miss, it
     /// returns why the subscriber must pause.
     ///
     /// A compaction removes even the names of forgotten events, so `wants` cannot judge them. If the range has such
@@ -85,7 +85,11 @@ impl MissCheck {
         wants: Wants<'_>,
         may_be_own: impl Future<Output = bool>,
     ) -> Option<String> {
-        if !self.selected_page(&*node.journal, range, None, wants).await {
+        let (after, _) = range;
+        if !self.may_miss(&*node.journal, after) {
+            return None;
+        }
+        if !self.report(node.journal.has_forgotten(range, wants).await, after) {
             return None;
         }
 
@@ -102,33 +106,6 @@ impl MissCheck {
             "it {has} missed events that were forgotten before it read them; make up for its work for the ended \
              streams, choose a longer `ended`, and then resume the subscriber"
         ))
-    }
-
-    /// Checks a page that covers the offsets `(after, upto]`. Reports a miss, and returns true, if an event in that
-    /// range is forgotten and `wants` accepts it.
-    ///
-    /// A reader of a single stream passes that `stream`, which narrows the search.
-    pub(crate) async fn selected_page(
-        &mut self,
-        journal: &dyn Journal,
-        range: (Offset, Offset),
-        stream: Option<&StreamName>,
-        wants: Wants<'_>,
-    ) -> bool {
-        let (after, mut upto) = range;
-        if !self.may_miss(journal, after) {
-            return false;
-        }
-
-        // Search only up to the stream's `KeptFrom` mark. That record names the stream's first kept event, and no later
-        // event is forgotten. A stream without a mark has lost no events, so the range to search becomes empty.
-        if let Some(stream) = stream
-            && let Ok(mark) = journal.record(&KeptFrom::key(stream)).await
-        {
-            let kept = mark.and_then(|mark| KeptFrom::decode(&mark.value));
-            upto = upto.min(kept.unwrap_or_default().offset);
-        }
-        self.report(journal.has_forgotten((after, upto), wants).await, after, stream)
     }
 
     /// True if the page that begins after the offset `after` must be searched for forgotten events. Also updates
@@ -150,7 +127,6 @@ impl MissCheck {
         &mut self,
         has_forgotten: Result<bool, Fault>,
         after: Offset,
-        stream: Option<&StreamName>,
     ) -> bool {
         let has_missed =
             has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown);
@@ -160,7 +136,6 @@ impl MissCheck {
             self.misses.0.get_or_create(&labels(&[("kind", kind), ("name", name)])).inc();
             tracing::warn!(kind,
                 name,
-                stream = stream.map(StreamName::as_str),
                 %after,
                 "the reader may have missed events that were forgotten before it read them; check its state for \
                  the ended streams, and choose a longer `ended`"

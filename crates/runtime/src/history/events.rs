@@ -10,11 +10,13 @@
 //! a second.
 //!
 //! - [`selection`]: the filters of a read, such as a stream, a tag or a time.
+//! - [`gaps`]: fails a page that lacks forgotten events.
 //! - [`live`]: reads page after page, and then waits for new events.
 //! - [`past_state`]: folds the events of one stream into the state that its aggregate had at some point.
 
 #[cfg(test)]
 mod fuzz;
+mod gaps;
 mod live;
 mod past_state;
 mod selection;
@@ -74,6 +76,8 @@ pub struct Events {
     is_unguarded: bool,
     /// True if a page does not wait for the acknowledged events.
     is_local: bool,
+    /// True if a page may pass over forgotten events.
+    is_read_incomplete: bool,
     link: TxLink,
 }
 
@@ -113,6 +117,7 @@ impl Events {
             has_operators_tags: false,
             is_unguarded: false,
             is_local: false,
+            is_read_incomplete: false,
             link,
         }
     }
@@ -211,6 +216,14 @@ impl Events {
         self
     }
 
+    /// Passes over forgotten events. Otherwise a forward read fails with `forgotten` if selected events after its
+    /// cursor may be among them. A read from the start gets what was kept when it began, and fails only if retention
+    /// overtakes it.
+    pub fn even_if_incomplete(mut self) -> Self {
+        self.is_read_incomplete = true;
+        self
+    }
+
     /// The newest events first.
     pub fn backwards(mut self) -> Self {
         self.is_back = true;
@@ -254,7 +267,7 @@ impl Events {
     /// # Errors
     /// When the history cannot be read, or a cursor belongs to another incarnation of the journal. When this
     /// node cannot catch up with a leader. A [local](Self::local) read needs that only to go backwards from a point
-    /// that this node has not applied yet.
+    /// that this node has not applied yet. When events after the cursor are [forgotten](Self::even_if_incomplete).
     pub fn page(&self, limit: usize) -> BoxFuture<'_, Result<EventPage, Fault>> {
         Box::pin(self.read_page(limit))
     }
@@ -262,8 +275,8 @@ impl Events {
     /// Reads events live: first the recorded events, then each new event, without gaps or repeats.
     ///
     /// A slow reader reads from disk, and nothing is buffered for it. A read that goes
-    /// [backwards](Self::backwards), or is limited by [`before`](Self::before), ends at its bound. Events that are
-    /// forgotten before they are read are skipped, and the node logs and counts such a miss.
+    /// [backwards](Self::backwards), or is limited by [`before`](Self::before), ends at its bound. A read that
+    /// would pass over [forgotten](Self::even_if_incomplete) events ends with a fault.
     pub fn live(mut self) -> LiveEvents {
         // A forward read gets the events that this node lacks now once they arrive.
         self.is_local |= !self.is_back;
@@ -313,6 +326,9 @@ impl Events {
     /// Implements [`Events::page`].
     async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
         let mut page = self.fill_page(limit).await?;
+        if !self.is_back && !self.is_read_incomplete {
+            gaps::check(self, &mut page).await?;
+        }
         self.node.commands().releases.catalog.mark_unread(&mut page.events).await?;
         Ok(page)
     }

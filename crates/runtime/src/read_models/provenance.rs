@@ -18,11 +18,9 @@
 //! The child modules, in reading order:
 //! - `proof`: the stored record.
 //! - `doubt`: the kinds of doubt, and the ids by which a program accepts one.
-//! - `forgotten`: finds out whether retention has forgotten events that a view folds.
 //! - `statements`, `statement_ranges`: the digest of the SQL statements that a table has stored.
 
 mod doubt;
-mod forgotten;
 #[cfg(test)]
 mod fuzz;
 mod proof;
@@ -45,10 +43,10 @@ use catga_vocabulary::{
 use parking_lot::Mutex;
 
 pub(crate) use self::doubt::Doubt;
-pub(crate) use self::forgotten::ForgottenEvents;
 pub(crate) use self::proof::Proof;
 pub(crate) use self::statement_ranges::StatementRanges;
 pub(crate) use self::statements::StatementDigest;
+use crate::base::forgotten::ForgottenEvents;
 use crate::base::misses::Wants;
 use crate::base::stamp::stamp;
 use crate::history::search::{find_event, read_upto};

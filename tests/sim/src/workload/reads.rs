@@ -37,7 +37,7 @@ pub(crate) enum Selection {
 
 impl Selection {
     fn of(self, node: &Node) -> Events {
-        let all = node.events().all_tenants().local();
+        let all = node.events().all_tenants().local().even_if_incomplete();
         match self {
             Self::All => all,
             Self::Stream(account) => all.stream::<Account>(&account),

@@ -19,7 +19,7 @@ use self::selection::Selection;
 use super::event_type::EventTypes;
 use super::page::{Page, Read, SourcePlace};
 use crate::maintenance::retention::importers::{self, Importers};
-use crate::read_models::provenance::ForgottenEvents;
+use crate::base::forgotten::ForgottenEvents;
 use crate::scheduler::Scheduler;
 
 /// How long a read waits for an event before it is answered with an empty page.

@@ -38,7 +38,7 @@ pub struct EventExport {
 impl EventExport {
     pub(crate) fn new(node: Node) -> Self {
         Self {
-            events: node.events(),
+            events: node.events().even_if_incomplete(),
             node,
             after: None,
             before: None,

@@ -8,21 +8,15 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use catga_vocabulary::{Fault, Offset, RecordedEvent};
+use catga_vocabulary::{Fault, RecordedEvent};
 use futures_util::stream::{Stream, StreamExt, unfold};
 
 use super::Events;
-use crate::HistoryCursor;
 use crate::base::followers::Follower;
-use crate::base::misses::MissCheck;
 use crate::history::{HISTORY_RETRY_WAIT, is_retried_read};
 
 /// The number of events per read. A reader buffers no more, however slow it is.
 const PAGE: usize = 256;
-
-/// The maximum number of effects that are checked for forgotten events after one page. A page of a single stream may
-/// span millions of effects.
-const CHECKED_MAX: u64 = 16_384;
 
 /// Yields the recorded events, and then new events. Returned by [`Events::live`].
 ///
@@ -59,24 +53,18 @@ struct Reader {
     /// True if no more events will be read: a read has failed, the journal has closed, or the read has reached its
     /// bound (the `before` cursor, or the oldest selected event if it goes backwards).
     has_ended: bool,
-    miss_check: MissCheck,
-    /// The cursor up to which the history has been checked for forgotten events.
-    checked_upto: Option<HistoryCursor>,
     /// Wakes a reader of a single stream when that stream changes. It is created by the first wait.
     follower: Option<Follower>,
 }
 
 impl LiveEvents {
     pub(super) fn new(events: Events) -> Self {
-        let miss_check = events.context().misses.check_for_reader("live", "");
         let reader = Reader {
-            checked_upto: events.after,
             follower: None,
             events,
             buffered: Vec::new().into_iter(),
             is_caught_up: false,
             has_ended: false,
-            miss_check,
         };
         let next = async |mut reader: Box<Reader>| Some((reader.next().await?, reader));
         Self(Box::pin(unfold(Box::new(reader), next)))
@@ -86,7 +74,7 @@ impl LiveEvents {
     /// has closed, or the read has reached its bound.
     ///
     /// # Errors
-    /// When the history cannot be read. That error is the last item.
+    /// As for [`Events::page`]. That error is the last item.
     ///
     /// # Cancel safety
     /// Dropping the future loses no event.
@@ -111,7 +99,6 @@ impl Reader {
 
             match self.events.page(PAGE).await {
                 Ok(page) => {
-                    self.check_misses(page.next).await;
                     self.buffered = page.events.into_iter();
                     self.is_caught_up = !page.has_more;
                     self.events.move_to(page.next);
@@ -156,26 +143,6 @@ impl Reader {
         }
         node.journal.note_reader();
         node.journal.applied().reach(next).await
-    }
-
-    /// Checks the page that ends at `page_end` for *misses*: selected events that were forgotten before this reader got
-    /// to them. A miss is logged and counted. Only a forward read is checked.
-    async fn check_misses(&mut self, page_end: HistoryCursor) {
-        let events = &self.events;
-        // A check reads whole effects, so the pages that end within one large effect share one check.
-        let is_in_checked_effect = page_end.index().is_some()
-            && self.checked_upto.is_some_and(|checked| checked.position() == page_end.position());
-        if events.is_back || is_in_checked_effect {
-            return;
-        }
-
-        let page_start = self.checked_upto.replace(page_end);
-        let after = page_start.map_or(Offset::ZERO, HistoryCursor::offset_after);
-        let upto = page_end.position().offset.min(Offset(after.0.saturating_add(CHECKED_MAX)));
-        let journal = &*events.context().journal;
-        let stream = events.selection.stream.as_ref();
-        let wants = |event: &RecordedEvent| events.selects(event, page_start);
-        self.miss_check.selected_page(journal, (after, upto), stream, &wants).await;
     }
 }
 

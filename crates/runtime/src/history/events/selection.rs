@@ -87,6 +87,19 @@ impl Selection {
         self.kinds.iter().filter_map(shape_of).collect()
     }
 
+    /// The categories of the streams that may have matching events. Empty if they are unknown.
+    pub(super) fn categories(&self) -> Vec<&'static str> {
+        let mut categories = Vec::new();
+        for kind in &self.kinds {
+            let EventKind::Type { shape, .. } = kind else { return Vec::new() };
+            match shape().categories {
+                [] => return Vec::new(),
+                known => categories.extend_from_slice(known),
+            }
+        }
+        categories
+    }
+
     pub(super) fn matches(&self, event: &RecordedEvent) -> bool {
         let Self { stream, kinds, tags, correlation, since } = self;
         tags.iter().all(|tag| event.tags.contains(tag))

@@ -20,7 +20,7 @@ use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::read_models::projections::is_outage_of_reads;
-use crate::read_models::provenance::ForgottenEvents;
+use crate::base::forgotten::ForgottenEvents;
 use crate::retry::Next;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};

@@ -1,9 +1,14 @@
 //! Readers that hold nothing up, and get to events after these are forgotten.
 
+use axum::body::Body;
+use axum::http::Request;
+use catga::http::Routes;
 use catga_host::Host;
 use catga_tests::office::*;
 use catga_tests::purses::Op::*;
 use catga_tests::purses::*;
+use futures_util::StreamExt;
+use tower::ServiceExt;
 
 /// The samples of the counter, without its name.
 fn misses(node: &Node) -> Vec<String> {
@@ -15,7 +20,7 @@ fn misses(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn a_live_reader_is_counted_only_if_it_has_missed_one_of_its_events() {
+fn a_reader_fails_only_if_it_has_missed_one_of_its_events() {
     run(1, async |host| {
         let app = app(&host).await;
         let node = app.node();
@@ -30,10 +35,61 @@ fn a_live_reader_is_counted_only_if_it_has_missed_one_of_its_events() {
         assert_eq!(first(node.events().stream::<Purse>(&1_u32)).await, 4);
         assert_eq!(first(late.clone().of::<Lost>()).await, 4);
         assert_eq!(first(late.clone().stream::<Purse>(&2_u32)).await, 1);
-        assert_eq!(misses(node), [""; 0]);
-        assert_eq!(first(late.clone().stream::<Purse>(&1_u32)).await, 4);
-        assert_eq!(first(late).await, 4);
-        assert_eq!(misses(node), [r#"{kind="live",name=""} 2"#]);
+        assert_eq!(first(late.clone().even_if_incomplete()).await, 4);
+        for events in [late.clone().stream::<Purse>(&1_u32), late] {
+            let fault = events.page(9).await.expect_err("it lacks events");
+            assert_eq!(fault.code(), FaultCode::Forgotten);
+            let mut live = events.live();
+            assert_eq!(live.next().await.expect("an item").expect_err("a fault").code(), fault.code());
+            assert_eq!(live.next().await, None);
+        }
+    });
+}
+
+#[test]
+fn pages_from_the_start_fail_only_if_retention_overtakes_them() {
+    run(1, async |host| {
+        let app = app(&host).await;
+        let node = app.node();
+        change(node, 1, &[Create]).await.expect("created");
+        change(node, 2, &[Create, Fill(2), End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        let first = node.events().page(1).await.expect("a page");
+        let cursor = first.next.to_string().parse().expect("a cursor");
+        let rest = node.events().resume(cursor);
+        assert!(!rest.page(9).await.expect("what is kept").events.is_empty());
+
+        change(node, 3, &[Create, End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        assert_eq!(rest.page(9).await.expect_err("overtaken").code(), FaultCode::Forgotten);
+    });
+}
+
+#[test]
+fn a_route_of_events_tells_a_client_that_has_missed_some() {
+    run(1, async |host| {
+        let app = app(&host).await;
+        let node = app.node();
+        change(node, 1, &[Create]).await.expect("created");
+        let path = format!("/purses/1?after={}", node.position());
+        change(node, 1, &[Fill(2), End]).await.expect("ended");
+        app.pass(3 * MINUTE).await;
+        let routes = Routes::new("").events_open::<Purse>("/purses/{purse}");
+        let router = routes.into_router(node.clone()).expect("the routes are valid");
+        let get = async |accept: &str| {
+            let request = Request::get(&path).header("accept", accept).body(Body::empty());
+            let Ok(response) = router.clone().oneshot(request.expect("a request")).await;
+            response
+        };
+        assert_eq!(get("application/json").await.status().as_u16(), 404);
+
+        let mut chunks = get("text/event-stream").await.into_body().into_data_stream();
+        let mut text = String::new();
+        while !text.contains("\"version\":4") {
+            let chunk = chunks.next().await.expect("it goes on").expect("readable");
+            text.push_str(&String::from_utf8_lossy(&chunk));
+        }
+        assert!(text.contains("event: reset"), "{text}");
     });
 }
 
