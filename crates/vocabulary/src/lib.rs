@@ -53,6 +53,8 @@ pub use context::{EnteredLink, NotedRead, TaskReads, TxLink, TxRead, TxReads, Tx
 pub use context::{
     HandlerScope, JobHandle, ReceiptRecord, RouteRequest, ViewSet, ViewsReadBy, key_owners,
 };
+#[doc(hidden)]
+pub use cursor_cipher::CursorCipher;
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, panic_message,
@@ -72,8 +74,6 @@ pub use format::{
     ReadBack, ReadBackError, Wire, debug_redacted, encoded, read_back, read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
-#[doc(hidden)]
-pub use cursor_cipher::CursorCipher;
 #[doc(hidden)]
 pub use hash_key::HashKey;
 #[doc(hidden)]

@@ -31,8 +31,8 @@ pub use self::store::{
 };
 pub use self::value::{SqlValue, ToSqlValue};
 use crate::{
-    CursorCipher, EventVisitor, Fault, FaultCode, FoldError, HashKey, Page, Paged, Quarantined, RecordedEvent, TxLink,
-    ViewId, ViewSet,
+    CursorCipher, EventVisitor, Fault, FaultCode, FoldError, HashKey, Page, Paged, Quarantined,
+    RecordedEvent, TxLink, ViewId, ViewSet,
 };
 
 /// A read model in SQL, which need not fit into memory: a fold of the events of all streams into rows.

@@ -211,9 +211,8 @@ async fn effect(request: &mut AdminRequest) -> Answer {
         return Err(Rejection::Missing(what));
     }
     let beside = |offset| Position { offset: Offset(offset), ..position };
-    let mut events = kept_events(&request.node)
-        .after(beside(offset.0 - 1))
-        .before(beside(offset.0 + 1));
+    let mut events =
+        kept_events(&request.node).after(beside(offset.0 - 1)).before(beside(offset.0 + 1));
     let mut all = Vec::new();
     let mut views = EventViews::default();
     loop {

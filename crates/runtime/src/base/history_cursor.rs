@@ -192,9 +192,15 @@ mod tests {
                 Ok(text.into())
             );
         }
-        for text in
-            ["", "1a2b", "1a2b-0-ff.", "1a2b-0-ff.+1", "1a2b-0-ff.4294967296", "1a2b-0-ff.1.2", "1a2b-0-ff~"]
-        {
+        for text in [
+            "",
+            "1a2b",
+            "1a2b-0-ff.",
+            "1a2b-0-ff.+1",
+            "1a2b-0-ff.4294967296",
+            "1a2b-0-ff.1.2",
+            "1a2b-0-ff~",
+        ] {
             assert_eq!(text.parse::<HistoryCursor>(), Err(ParseCursorError), "{text:?}");
         }
     }

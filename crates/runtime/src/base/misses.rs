@@ -123,11 +123,7 @@ impl MissCheck {
     /// Counts and logs a miss, and returns true, if the search has found a forgotten event.
     ///
     /// A search that has failed counts as a miss too, unless it failed because the node is shutting down.
-    fn report(
-        &mut self,
-        has_forgotten: Result<bool, Fault>,
-        after: Offset,
-    ) -> bool {
+    fn report(&mut self, has_forgotten: Result<bool, Fault>, after: Offset) -> bool {
         let has_missed =
             has_forgotten.unwrap_or_else(|fault| fault.code() != FaultCode::ShuttingDown);
         if has_missed {

@@ -139,9 +139,11 @@ impl BackupMaker {
     ) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
             let commands = &self.commands;
+            // The URL alone does not lead to a bucket whose options are set in code.
+            let is_noted = into.objects().is_none();
             let into = commands.node.locate_backups(into);
             let Some(gate) = self.gate.get().filter(|gate| gate.backups.dir() == into.dir()) else {
-                return self.make_now(into).await;
+                return self.make_now(into, is_noted).await;
             };
 
             // A journal that is behind must not hide the backup that shows it. The other failures of the check are
@@ -152,12 +154,18 @@ impl BackupMaker {
                 return Err(fault.clone().into());
             }
             let _no_scheduled_backup = self.schedule_lock.read().await;
-            self.make_now(into).await.inspect(|_| self.made_on_request.notify_one())
+            let is_noted = false;
+            self.make_now(into, is_noted).await.inspect(|_| self.made_on_request.notify_one())
         })
     }
 
-    /// Makes a backup without taking `schedule_lock`, and counts the result.
-    fn make_now(self: &Arc<Self>, into: Backups) -> BoxFuture<'_, Result<Backup, BackupError>> {
+    /// Makes a backup without taking `schedule_lock`, and counts the result. If `is_noted`, later processes list their
+    /// erasures with it too.
+    fn make_now(
+        self: &Arc<Self>,
+        into: Backups,
+        is_noted: bool,
+    ) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
             let commands = &self.commands;
             commands.node.lifecycle.check()?;
@@ -185,6 +193,9 @@ impl BackupMaker {
                 if let Some(maker) = maker.upgrade() {
                     maker.count(made.is_ok());
                     if made.is_ok() {
+                        if is_noted {
+                            maker.erasures.note(&maker.commands, destination.dir()).await;
+                        }
                         // Write future erasures to this destination too, so that a restore of this backup repeats them.
                         let is_configured = false;
                         maker.erasures.list_in(&maker.commands, destination, is_configured);

@@ -8,10 +8,12 @@
 //! - [`rotation`]: encrypts the keys of all people with a new root key.
 //! - [`erasures`]: stores the list of erased people with each backup, and repeats these erasures after a restore.
 //! - [`later_erasures`]: keeps that list up to date between two backups.
+//! - [`noted_directories`]: remembers across a restart where those lists are.
 //! - [`typed_id`]: finds the person whose id an operator has typed.
 
 mod erasures;
 mod later_erasures;
+mod noted_directories;
 mod root_key_check;
 mod rotation;
 mod typed_id;

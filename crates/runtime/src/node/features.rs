@@ -363,7 +363,8 @@ impl Node {
     /// From now on, notes each erasure of a person in `dir`, a directory with backups of this journal. A restore from
     /// `dir` then repeats the erasures that came after its backup.
     ///
-    /// A server with a backup directory calls this. Call it after each start if the program makes its backups itself.
+    /// A server with a backup directory calls this. A node also remembers the last 8 directories in which it has made a
+    /// [backup](Self::backup), unless its data directory has moved. For any other, call this after each start.
     /// If an erasure cannot be noted, the health has the finding `work-failing`. But if `dir` has contained no backup
     /// since the node started, that failure is only logged as a warning.
     ///
@@ -374,7 +375,8 @@ impl Node {
         self.list_erasures_beside(Backups::new(dir.as_ref()));
     }
 
-    /// As [`list_erasures_in`](Self::list_erasures_in), also for a bucket whose options are set in code.
+    /// As [`list_erasures_in`](Self::list_erasures_in), also for a bucket whose options are set in code. A node cannot
+    /// remember those, so call this after each start.
     pub fn list_erasures_beside(&self, backups: impl Into<Backups>) {
         // The flag says that the program has asked for this directory explicitly. It is false for a directory that gets
         // the erasures only because a backup was made there.

@@ -204,6 +204,27 @@ async fn an_erasure_after_the_last_backup_is_repeated() -> Result<(), Box<dyn Er
 }
 
 #[tokio::test]
+async fn a_restarted_node_lists_erasures_with_its_backups_and_a_copy_does_not()
+-> Result<(), Box<dyn Error>> {
+    let temp = tempfile::tempdir()?;
+    let [data, copy, backups] = ["data", "copy", "backups"].map(|it| temp.path().join(it));
+    let node = start(&data, OLD).await?;
+    rename(&node, 1, "Ann").await.expect("renamed");
+    rename(&node, 2, "Bob").await.expect("renamed");
+    node.backup(&*backups).await?;
+    node.shutdown().await;
+    copy_dir(&data, &copy);
+    for (dir, customer) in [(&data, 1_u64), (&copy, 2)] {
+        let node = start(dir, OLD).await?;
+        node.people().erase(&customer, "a letter").await?;
+        node.shutdown().await;
+    }
+    let restored = restore(&backups, Which::Latest, temp.path().join("restored"), "node1").await?;
+    assert_eq!(restored.erased_people, ["1"]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_erasure_between_a_restore_and_its_start_is_repeated() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;
     let [data, backups, restored] = ["data", "backups", "restored"].map(|it| temp.path().join(it));

@@ -56,7 +56,8 @@ pub(crate) async fn check_history_of(
     node: Node,
     world: Arc<World>,
 ) -> Result<Result<usize, Violation>, Fault> {
-    let (mut reader, mut shown) = (node.events().all_tenants().local().even_if_incomplete(), Vec::new());
+    let (mut reader, mut shown) =
+        (node.events().all_tenants().local().even_if_incomplete(), Vec::new());
     let upto = node.position().offset;
     loop {
         let page = reader.page(1000).await?;

@@ -18,8 +18,8 @@ use prost::Message;
 use self::selection::Selection;
 use super::event_type::EventTypes;
 use super::page::{Page, Read, SourcePlace};
-use crate::maintenance::retention::importers::{self, Importers};
 use crate::base::forgotten::ForgottenEvents;
+use crate::maintenance::retention::importers::{self, Importers};
 use crate::scheduler::Scheduler;
 
 /// How long a read waits for an event before it is answered with an empty page.

@@ -178,7 +178,8 @@ impl BackupTimer {
                 .to_owned());
         }
         let _no_requested_backup = maker.schedule_lock.write().await;
-        let made = maker.make_now(self.schedule.into.clone().thinned()).await;
+        let is_noted = false;
+        let made = maker.make_now(self.schedule.into.clone().thinned(), is_noted).await;
         let made = made.map_err(|error| error.to_string())?;
         self.note_own_backup(&made);
         self.overtaken_journal = foreign_journal.or(self.overtaken_journal);

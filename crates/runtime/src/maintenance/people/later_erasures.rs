@@ -9,6 +9,7 @@
 //! The task also repeats the erasures that a list has and this journal lacks, if the start could not do so.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
 use super::erasures::{read_listed, repeat_listed};
+use super::noted_directories::NotedDirectories;
 use crate::base::error_texts::ANY_PERSON;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
@@ -38,11 +40,15 @@ const FINISH_WAIT: Duration = Duration::from_secs(5);
 /// The task updates at most this many directories that are not [configured](BackupDirectory::is_configured), and drops
 /// the least recently used one beyond that. Without a limit, a program that makes each backup in a new directory would
 /// add directories for ever.
-const UNCONFIGURED_MAX: usize = 8;
+pub(super) const UNCONFIGURED_MAX: usize = 8;
 
 /// The handle of the task that lists erasures. The task starts when the node first learns of a directory of backups.
 #[derive(Default)]
-pub(crate) struct LaterErasures(Mutex<Option<RunningLister>>);
+pub(crate) struct LaterErasures {
+    running: Mutex<Option<RunningLister>>,
+    /// `None` without a data directory, or without personal data.
+    noted: tokio::sync::Mutex<Option<NotedDirectories>>,
+}
 
 struct RunningLister {
     lister: Arc<ErasureLister>,
@@ -89,6 +95,27 @@ enum ListingError {
 }
 
 impl LaterErasures {
+    /// Lists all further erasures where earlier processes on `data_dir` have [noted](Self::note) backups.
+    pub(crate) async fn resume(&self, commands: &Arc<Commands>, data_dir: &Path) {
+        if commands.people.person_cipher().is_err() {
+            return;
+        }
+        let noted = NotedDirectories::read(&commands.node, data_dir);
+        for dir in &noted.directories {
+            let is_configured = false;
+            self.list_in(commands, Backups::new(dir), is_configured);
+        }
+        *self.noted.lock().await = Some(noted);
+    }
+
+    /// Tells later processes that `dir` has a backup.
+    pub(crate) async fn note(&self, commands: &Commands, dir: &Path) {
+        let mut noted = self.noted.lock().await;
+        if let Some(noted) = noted.as_mut() {
+            noted.add(&commands.node, dir).await;
+        }
+    }
+
     /// Lists all further erasures in the directory of `backups`, and starts the task if it does not run yet.
     ///
     /// `is_configured` is true if the program has named the directory, and false if a backup was just made there.
@@ -107,7 +134,7 @@ impl LaterErasures {
             is_compared: false,
         };
 
-        let mut running = self.0.lock();
+        let mut running = self.running.lock();
         let RunningLister { lister, .. } = running.get_or_insert_with(|| {
             let lister = Arc::new(ErasureLister {
                 commands: commands.clone(),
@@ -123,7 +150,7 @@ impl LaterErasures {
 
     /// Lists the last erasures, and ends the task. Waits for the task at most [`FINISH_WAIT`].
     pub(crate) async fn finish(&self) {
-        let Some(RunningLister { lister, mut task }) = self.0.lock().take() else { return };
+        let Some(RunningLister { lister, mut task }) = self.running.lock().take() else { return };
 
         // Skip the last round if every destination is a bucket whose list is already complete: an unreachable bucket
         // would delay the shutdown for nothing. If the last erasure cannot be read, each list counts as incomplete.

@@ -41,6 +41,7 @@ impl Starting {
             assembly.into_node(now, commands, view_copies, tasks, parts.listener, durability);
         *node.0.scheduling.scheduler.last_reading.lock() = last_reading;
         if let Some(dir) = parts.data_dir {
+            node.0.backups.erasures.resume(&node.0.commands, &dir).await;
             let _ = node.0.data_dir.set(dir);
         }
 

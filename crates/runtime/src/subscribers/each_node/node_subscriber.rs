@@ -15,12 +15,12 @@ use std::convert::Infallible;
 use catga_journal::Filter;
 use catga_vocabulary::{Offset, RecordedEvent};
 
+use crate::base::forgotten::ForgottenEvents;
 use crate::base::race::{race, unless};
 use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::read_models::projections::is_outage_of_reads;
-use crate::base::forgotten::ForgottenEvents;
 use crate::retry::Next;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};

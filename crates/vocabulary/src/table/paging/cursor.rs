@@ -34,7 +34,12 @@ impl Cursor {
     }
 
     /// None unless `text` is a cursor of this list, with `len` values.
-    pub(super) fn decode(text: &str, cipher: &CursorCipher, list_hash: u64, len: usize) -> Option<Self> {
+    pub(super) fn decode(
+        text: &str,
+        cipher: &CursorCipher,
+        list_hash: u64,
+        len: usize,
+    ) -> Option<Self> {
         let bytes = cipher.decrypt(text)?;
         let mut rest = bytes.as_slice();
         if take::<8>(&mut rest)? != list_hash.to_be_bytes() {

@@ -40,7 +40,10 @@ fn a_reader_fails_only_if_it_has_missed_one_of_its_events() {
             let fault = events.page(9).await.expect_err("it lacks events");
             assert_eq!(fault.code(), FaultCode::Forgotten);
             let mut live = events.live();
-            assert_eq!(live.next().await.expect("an item").expect_err("a fault").code(), fault.code());
+            assert_eq!(
+                live.next().await.expect("an item").expect_err("a fault").code(),
+                fault.code()
+            );
             assert_eq!(live.next().await, None);
         }
     });

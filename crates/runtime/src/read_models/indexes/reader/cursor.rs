@@ -9,7 +9,9 @@
 use std::ops::Bound;
 
 use catga_journal::store::{Direction, KeyRange};
-use catga_vocabulary::{AFTER_ALL_KEYS, CursorCipher, Fault, FilterValues, decode_integer, payload_hash};
+use catga_vocabulary::{
+    AFTER_ALL_KEYS, CursorCipher, Fault, FilterValues, decode_integer, payload_hash,
+};
 
 use super::Source;
 use super::selection::{Filter, FilterKind, Selection, reversed};

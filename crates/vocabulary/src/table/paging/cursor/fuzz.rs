@@ -30,7 +30,10 @@ fn a_cursor_is_decoded_only_unchanged_and_in_its_list() {
         let mut changed = hex::decode(&text).expect("hexadecimal");
         choices.change(&mut changed);
         let changed_text = hex::encode(&changed);
-        assert_eq!(Cursor::decode(&changed_text, &cipher, list, len).is_some(), changed_text == text);
+        assert_eq!(
+            Cursor::decode(&changed_text, &cipher, list, len).is_some(),
+            changed_text == text
+        );
 
         // Another release may write other content with the same secret.
         let mut content = cipher.decrypt(&text).expect("unchanged");
