@@ -1,11 +1,11 @@
 //! Encrypts the cursors of pages, since a list may be sorted by a value that its reply omits, such as a salary.
 //!
-//! The construction is SIV with SipHash-2-4 of 128 bits, which each build has: the *tag* is a keyed hash of the
-//! content, and a second key makes the key stream from the tag. So a cursor needs no randomness, and is the same on
-//! each node. The tag also keeps a client from making cursors, with which it could find a hidden value by
-//! bisection.
+//! AES-SIV (RFC 5297) needs no randomness, so a cursor is the same on each node. Its tag also keeps a client from making
+//! cursors, with which it could find a hidden value by bisection.
 //!
-//! The text is hexadecimal: the encrypted content with its padding, and then the tag.
+//! The text is hexadecimal: the tag, and then the encrypted content with its padding.
+
+use aes_siv::{KeyInit, siv::Aes128Siv};
 
 use crate::HashKey;
 
@@ -15,56 +15,42 @@ const PADDED_BYTES: usize = 32;
 /// The first byte of the padding. Zeros follow it.
 const PADDING: u8 = 0x80;
 
+const NO_HEADERS: [&[u8]; 0] = [];
+
 /// Encrypts and decrypts the cursors of one journal.
 #[derive(Clone, Copy, Debug)]
 pub struct CursorCipher {
-    tag_key: HashKey,
-    stream_key: HashKey,
+    secret: HashKey,
 }
 
 impl CursorCipher {
-    /// Derives its keys from `secret`.
+    /// A cipher whose key derives from `secret`.
     pub fn new(secret: HashKey) -> Self {
-        // The secret also hashes the names of streams, none of which has the byte 0xff.
-        let derive = |purpose: &[u8]| {
-            let hash = secret.hash_bytes(purpose);
-            HashKey([hash as u64, (hash >> 64) as u64])
-        };
-        Self { tag_key: derive(b"\xffcursor tag"), stream_key: derive(b"\xffcursor stream") }
+        Self { secret }
     }
 
     /// The text of the cursor with this `content`.
     pub fn encrypt(&self, mut content: Vec<u8>) -> String {
         content.push(PADDING);
         content.resize(content.len().next_multiple_of(PADDED_BYTES), 0);
-        let tag = self.tag_key.hash_bytes(&content);
-        self.apply_stream(tag, &mut content);
-        content.extend(tag.to_le_bytes());
-        hex::encode(content)
+        let encrypted = self.siv().encrypt(NO_HEADERS, &content);
+        hex::encode(encrypted.expect("only too many headers fail"))
     }
 
     /// The content of a cursor. `None` unless a cipher with the same secret has written `text`.
     pub fn decrypt(&self, text: &str) -> Option<Vec<u8>> {
-        let mut content = hex::decode(text).ok()?;
-        let (encrypted, tag) = content.split_last_chunk_mut::<16>()?;
-        let tag = u128::from_le_bytes(*tag);
-        self.apply_stream(tag, encrypted);
-        // The bytes are not compared one by one, so the time does not tell how many are right.
-        if self.tag_key.hash_bytes(encrypted) ^ tag != 0 {
-            return None;
-        }
-        let len = encrypted.iter().rposition(|byte| *byte == PADDING)?;
+        let mut content = self.siv().decrypt(NO_HEADERS, &hex::decode(text).ok()?).ok()?;
+        let len = content.iter().rposition(|byte| *byte == PADDING)?;
         content.truncate(len);
         Some(content)
     }
 
-    fn apply_stream(&self, tag: u128, bytes: &mut [u8]) {
-        for (block, number) in bytes.chunks_mut(16).zip(0_u64..) {
-            let stream = self.stream_key.hash([tag as u64, (tag >> 64) as u64, number]);
-            for (byte, mask) in block.iter_mut().zip(stream.to_le_bytes()) {
-                *byte ^= mask;
-            }
-        }
+    fn siv(&self) -> Aes128Siv {
+        // The secret also hashes the names of streams, none of which has the byte 0xff.
+        let mut key = [0; 32];
+        key[..16].copy_from_slice(&self.secret.hash_bytes(b"\xffcursor tag").to_le_bytes());
+        key[16..].copy_from_slice(&self.secret.hash_bytes(b"\xffcursor stream").to_le_bytes());
+        Aes128Siv::new(&key.into())
     }
 }
 
