@@ -4,7 +4,7 @@ use super::bloom_filter;
 use super::footer::FooterBuilder;
 use super::table::{BLOCK, FILTER_PART_BYTES, FOOTER, TALLIES, TRAILER, Table};
 use super::table_dir::TableDir;
-use super::table_filter::TableFilter;
+use super::table_filter::{FILTER_PAGE_BYTES, StoredFilter, TableFilter};
 use super::{Options, TableName, block};
 use crate::storage::rolling_hash::extend_hash;
 use crate::storage::segment::{
@@ -15,7 +15,8 @@ use crate::storage::segment::{
 const HEADER_BYTES: u64 = 64;
 
 /// The few tables of a store that have more keys than this have most of its keys. Their filters and footers would take
-/// most of its memory, so they get fewer bits and larger blocks.
+/// most of its memory, so they get larger blocks, and a filter that stays in the file. It has fewer bits, since the
+/// builder holds it.
 pub(super) const LARGE_TABLE_KEYS: u64 = 4 << 20;
 const LARGE_BLOCK_FACTOR: usize = 4;
 
@@ -40,6 +41,8 @@ pub(super) struct TableBuilder {
     /// The hash over the blocks.
     hash: u64,
     filter: TableFilter,
+    /// True if the table is one of the [large ones](LARGE_TABLE_KEYS) of a store.
+    is_large: bool,
     count: u64,
     pub(super) options: Options,
     /// The number of values so far, less the number of deletions.
@@ -63,13 +66,16 @@ impl TableBuilder {
             }
         };
         let mut options = dir.options;
+        let is_large = !options.is_portable && keys > LARGE_TABLE_KEYS;
         let filter = if options.is_portable {
             TableFilter::spread(keys)
-        } else if keys <= LARGE_TABLE_KEYS {
-            TableFilter::split(keys, KEY_BITS)
-        } else {
+        } else if is_large {
             options.block_bytes *= LARGE_BLOCK_FACTOR;
-            TableFilter::split(keys, LARGE_TABLE_KEY_BITS)
+            // The filter fills its last page too.
+            let bits = (keys * LARGE_TABLE_KEY_BITS).next_multiple_of(8 * FILTER_PAGE_BYTES as u64);
+            TableFilter::split(bits)
+        } else {
+            TableFilter::split(keys * KEY_BITS)
         };
         Ok(Self {
             name,
@@ -83,6 +89,7 @@ impl TableBuilder {
             blocks: 0,
             hash: 0,
             filter,
+            is_large,
             count: 0,
             options,
             tally: 0,
@@ -162,17 +169,14 @@ impl TableBuilder {
             self.end_block();
         }
         self.writer.write()?;
-        for (part, number) in self.filter.as_bytes().chunks(FILTER_PART_BYTES).zip(0..) {
-            self.writer.push(self.filter.kind(), number, &[part]);
-            self.writer.commit().await?;
-        }
+        let filter_bytes = self.filter.as_bytes().len() as u64;
+        let filter = self.write_filter().await?;
         let mut tallies = std::mem::take(&mut self.tallies);
         tallies.shrink_to_fit();
         if self.options.has_tallies {
             let encoded: Vec<u8> = tallies.iter().flat_map(|tally| tally.to_le_bytes()).collect();
             self.writer.push(TALLIES, 0, &[&encoded]);
         }
-        let filter_bytes = self.filter.as_bytes().len() as u64;
         let lines = std::mem::take(&mut self.footer_builder);
         let footer = lines.footer(self.count, self.blocks_end, filter_bytes, self.hash);
         let (head, rest) = footer.encode();
@@ -182,7 +186,6 @@ impl TableBuilder {
         self.writer.commit().await?;
         let reader = self.writer.reader().clone();
         let bytes = self.writer.end();
-        let filter = std::mem::replace(&mut self.filter, TableFilter::spread(0));
         Ok(Table {
             name: self.name,
             reader,
@@ -193,6 +196,23 @@ impl TableBuilder {
             is_corrupt: false.into(),
             searches: 0.into(),
         })
+    }
+
+    async fn write_filter(&mut self) -> Result<StoredFilter, SegmentError> {
+        let filter = std::mem::replace(&mut self.filter, TableFilter::spread(0));
+        let payload_bytes = if self.is_large { FILTER_PAGE_BYTES } else { FILTER_PART_BYTES };
+        let mut pages = Vec::new();
+        for part in filter.as_bytes().chunks(FILTER_PART_BYTES) {
+            for payload in part.chunks(payload_bytes) {
+                let at = self.writer.push(filter.kind(), pages.len() as u64, &[payload]);
+                pages.push(at);
+            }
+            self.writer.commit().await?;
+        }
+        if self.is_large {
+            return Ok(StoredFilter::InFile { bytes: filter.as_bytes().len(), pages });
+        }
+        Ok(StoredFilter::InMemory(filter))
     }
 
     pub(super) fn discard(&self, dir: &TableDir) {

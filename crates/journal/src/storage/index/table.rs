@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 
 use super::footer::Footer;
 use super::table_dir::TableDir;
-use super::table_filter::TableFilter;
+use super::table_filter::{FILTER_PAGE_BYTES, StoredFilter, TableFilter};
 use super::{TableFingerprint, TableName, block};
 use crate::storage::segment::{
     FileKind, FrameKind, Scan, SegmentError, SegmentReader, frame_bytes,
@@ -37,7 +37,7 @@ pub(super) struct Table {
     /// The size of the file.
     pub(super) bytes: u64,
     pub(super) footer: Footer,
-    pub(super) filter: TableFilter,
+    pub(super) filter: StoredFilter,
     /// For each block, the number of values before it, less the number of deletions. Empty in the tables of the journal.
     pub(super) tallies: Vec<i64>,
     /// Set once a part of the file was found corrupt or missing.
@@ -102,7 +102,7 @@ impl Table {
 
     /// The only block that may have `key`, whose hash for the filter is `hash`; none if the table lacks that key.
     pub(super) fn block_for(&self, key: &[u8], hash: u64) -> Option<usize> {
-        if self.filter.may_contain(hash) { self.footer.block_with(key) } else { None }
+        if self.filter.may_contain(hash, &self.reader) { self.footer.block_with(key) } else { None }
     }
 
     /// Looks up `key`: not in this table, deleted, or its value.
@@ -133,19 +133,34 @@ fn filter(
     reader: &SegmentReader,
     footer: &Footer,
     scan: &mut Scan,
-) -> Result<TableFilter, SegmentError> {
-    let mut bytes = Vec::with_capacity(footer.filter_bytes.min(reader.len()?) as usize);
+) -> Result<StoredFilter, SegmentError> {
+    let length = footer.filter_bytes.min(reader.len()?) as usize;
+    let mut bytes = Vec::new();
+    let mut pages = Vec::new();
     let mut kind = FILTER;
-    while (bytes.len() as u64) < footer.filter_bytes {
+    let mut read = 0;
+    while read < footer.filter_bytes {
         let frame = scan.expect_next()?;
         kind = frame.kind;
         if kind != FILTER && kind != SPLIT_FILTER {
             return Err(reader.corrupt(frame.at, "a part of the filter is missing"));
         }
-        bytes.extend_from_slice(&frame.payload);
+        read += frame.payload.len() as u64;
+        let is_page = kind == SPLIT_FILTER && frame.payload.len() == FILTER_PAGE_BYTES;
+        if is_page && bytes.is_empty() && length > FILTER_PART_BYTES {
+            pages.push(frame.at);
+        } else {
+            bytes.reserve_exact(length.saturating_sub(bytes.len()));
+            bytes.extend_from_slice(&frame.payload);
+        }
     }
-    let is_whole = bytes.len() as u64 == footer.filter_bytes;
-    let filter = if is_whole { TableFilter::from_bytes(kind, bytes) } else { None };
+    let filter = if bytes.len() as u64 == footer.filter_bytes {
+        TableFilter::from_bytes(kind, bytes).map(StoredFilter::InMemory)
+    } else if (pages.len() * FILTER_PAGE_BYTES) as u64 == footer.filter_bytes {
+        Some(StoredFilter::InFile { bytes: length, pages })
+    } else {
+        None
+    };
     filter.ok_or_else(|| reader.corrupt(footer.blocks_end, "the filter has a wrong size"))
 }
 

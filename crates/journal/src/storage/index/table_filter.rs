@@ -2,7 +2,7 @@
 
 use super::bloom_filter::BloomFilter;
 use super::table::{FILTER, SPLIT_FILTER};
-use crate::storage::segment::FrameKind;
+use crate::storage::segment::{FrameKind, SegmentReader, frame_bytes};
 
 /// The size of the part of a split filter that has all bits of a key: eight words, each with one of them.
 const PART_BYTES: usize = 32;
@@ -11,6 +11,40 @@ const PART_BYTES: usize = 32;
 /// pass it. A false positive costs the read of a block in a table of any size, and small tables are many but take little
 /// memory.
 const SMALL_TABLE_KEYS: u64 = 1 << 20;
+
+/// The size of the frames of a filter that [stays in its file](StoredFilter::InFile). A multiple of [`PART_BYTES`].
+pub(super) const FILTER_PAGE_BYTES: usize = 1 << 10;
+
+/// The filter of a finished table.
+pub(super) enum StoredFilter {
+    InMemory(TableFilter),
+    /// A split filter of `bytes` bytes, with the position of each of its frames. A lookup reads one of them, so the memory
+    /// of a large store hardly grows with its filters.
+    InFile {
+        bytes: usize,
+        pages: Vec<u64>,
+    },
+}
+
+impl StoredFilter {
+    /// False if the table in the file of `reader` has no key with this hash.
+    pub(super) fn may_contain(&self, hash: u64, reader: &SegmentReader) -> bool {
+        match self {
+            Self::InMemory(filter) => filter.may_contain(hash),
+            Self::InFile { bytes, pages } => {
+                let at = pages[split_part(hash, *bytes) * PART_BYTES / FILTER_PAGE_BYTES];
+                // Without the page, the block itself tells whether it has the key.
+                let Ok(page) = reader.read_within(at, frame_bytes(FILTER_PAGE_BYTES) as usize)
+                else {
+                    return true;
+                };
+                split_bits(hash, *bytes).all(|(byte, bit)| {
+                    page.payload.get(byte % FILTER_PAGE_BYTES).is_none_or(|bits| bits & bit != 0)
+                })
+            }
+        }
+    }
+}
 
 pub(super) enum TableFilter {
     /// The filter that every release reads. The bits of a key are spread over all of it.
@@ -25,8 +59,8 @@ impl TableFilter {
         Self::Spread(BloomFilter::with_capacity(capacity))
     }
 
-    pub(super) fn split(keys: u64, bits_per_key: u64) -> Self {
-        let parts = (keys * bits_per_key).div_ceil(8 * PART_BYTES as u64).max(1);
+    pub(super) fn split(bits: u64) -> Self {
+        let parts = bits.div_ceil(8 * PART_BYTES as u64).max(1);
         let parts = usize::try_from(parts).expect("the filter fits into memory");
         Self::Split(vec![0; parts * PART_BYTES])
     }
@@ -77,9 +111,14 @@ impl TableFilter {
     }
 }
 
+/// The number of the part that has the bits of a key, in a split filter of `bytes` bytes.
+fn split_part(hash: u64, bytes: usize) -> usize {
+    ((u128::from(hash) * (bytes / PART_BYTES) as u128) >> 64) as usize
+}
+
 /// The bits of a key in a split filter of `bytes` bytes. They are part of the file format.
 fn split_bits(hash: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
-    let part = ((u128::from(hash) * (bytes / PART_BYTES) as u128) >> 64) as usize;
+    let part = split_part(hash, bytes);
     // The high bits of the hash have chosen the part. Five of the 40 lowest choose the bit of each word.
     (0..8_usize).map(move |word| {
         let bit = (hash >> (5 * word)) as usize % 32;
@@ -88,6 +127,7 @@ fn split_bits(hash: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
 }
 
 catga_host::debug_fields!(TableFilter { .. });
+catga_host::debug_fields!(StoredFilter { .. });
 
 #[cfg(test)]
 mod tests {
@@ -106,7 +146,7 @@ mod tests {
     #[test]
     fn split_filter_contains_every_key_and_few_others() {
         let key = |number: u64| hash(format!("order-{number}").as_bytes());
-        let mut filter = TableFilter::split(10_000, 11);
+        let mut filter = TableFilter::split(10_000 * 11);
         (0..10_000).for_each(|number| filter.put(key(number)));
         assert!((0..10_000).all(|number| filter.may_contain(key(number))));
         let others = (10_000..110_000).filter(|number| filter.may_contain(key(*number))).count();

@@ -7,7 +7,7 @@ use catga_host::{Disk, Files, Open};
 use tempfile::TempDir;
 
 use super::table::Table;
-use super::table_filter::TableFilter;
+use super::table_filter::{StoredFilter, TableFilter};
 use super::verify::verify;
 use super::{Index, Options, tiers};
 use crate::conformance::Random;
@@ -302,7 +302,7 @@ async fn tier_that_exceeds_the_size_of_a_table_is_merged_in_parts() {
         let table = |gib: &u64| {
             let reader = real.reader.clone();
             let footer = real.footer.clone();
-            let filter = TableFilter::spread(0);
+            let filter = StoredFilter::InMemory(TableFilter::spread(0));
             let name = real.name;
             let is_corrupt = false.into();
             let tallies = Vec::new();

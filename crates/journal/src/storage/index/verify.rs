@@ -68,7 +68,7 @@ fn table(dir: &TableDir, name: TableName) -> Result<String, SegmentError> {
             if count > 0 && *last >= *key || !is_known {
                 return corrupt("its keys are not in order");
             }
-            if !table.filter.may_contain(bloom_filter::hash(key)) {
+            if !table.filter.may_contain(bloom_filter::hash(key), reader) {
                 return corrupt("the filter lacks one of its keys");
             }
             count += 1;

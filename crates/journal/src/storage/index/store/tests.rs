@@ -399,3 +399,25 @@ async fn a_large_table_takes_about_half_the_memory_for_a_key_and_finds_each() {
     }
     assert!(sizes[1].0 * 10 < sizes[0].0 * 6 && sizes[1].1 * 3 < sizes[0].1, "{sizes:?}");
 }
+
+#[tokio::test]
+async fn the_filter_of_a_large_table_stays_in_its_file() {
+    use crate::storage::index::bloom_filter::hash;
+    use crate::storage::index::builder::{LARGE_TABLE_KEYS, TableBuilder};
+    use crate::storage::index::table::Table;
+    use crate::storage::index::table_filter::StoredFilter;
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let index = Index::with_options(Arc::new(Disk), dir.path().into(), OPTIONS).expect("opens");
+    let mut builder = TableBuilder::create(&index.dir, LARGE_TABLE_KEYS + 1).expect("created");
+    (0..2000_u64).for_each(|number| builder.push(&number.to_be_bytes(), Some(b"value")));
+    let written = builder.finish(&index.dir).await.expect("written").expect("not empty");
+    let opened = Table::open(&index.dir, written.name).expect("opens");
+    for table in [&*written, &opened] {
+        assert!(matches!(table.filter, StoredFilter::InFile { .. }));
+        for number in 0..4000_u64 {
+            let key = number.to_be_bytes();
+            assert_eq!(table.block_for(&key, hash(&key)).is_some(), number < 2000, "{number}");
+        }
+    }
+}
