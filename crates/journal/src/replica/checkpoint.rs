@@ -151,6 +151,7 @@ async fn try_write(
         summarizer::add_written(disk, history).await;
     }
     let count = layers.len();
+    let index = new.index.clone();
     let replaced = shared.write().map(|mut state| {
         let state = &mut *state;
         let former = state.frozen.drain(..count.min(state.frozen.len())).collect::<Vec<_>>();
@@ -158,9 +159,12 @@ async fn try_write(
         (former, heads, state.durable.replace(new))
     })?;
     // Dropped outside of the lock, since freeing them is slow.
-    drop((replaced, layers));
+    drop((replaced, layers, durable, engine));
     let data = manifest.encode();
     disk.checkpoint_finished(manifest);
+    // This takes longest, and the next layer fills meanwhile. So it comes after the frozen ones are freed.
+    let time_ms = pending.engine.time_ms();
+    index.continue_merge(&|key, value| is_expired_key(key, value, time_ms)).await;
     drop(guard);
     disk.staging.clear_unless_newer(pending.index).await;
     Ok(Some(data))

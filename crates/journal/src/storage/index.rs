@@ -43,6 +43,7 @@ use bytes::Bytes;
 use catga_host::Files;
 use tokio::sync::Notify;
 
+use self::compaction::LargeMerge;
 use self::table::Table;
 use self::table_dir::TableDir;
 use crate::storage::segment::SegmentError;
@@ -185,17 +186,28 @@ impl Index {
     /// On an I/O error, such as a full disk. This index is then unchanged, as after a cancellation, and may be
     /// changed again.
     pub(crate) async fn with_changes(&self, changes: Changes) -> Result<Self, SegmentError> {
-        self.with_changes_expiring(changes, &|_, _| false).await
+        let tables =
+            compaction::add(&self.dir, &self.tables, changes, &|_, _| false, LargeMerge::Now)
+                .await?;
+        Ok(Self { dir: Arc::clone(&self.dir), tables: Arc::new(tables) })
     }
 
-    /// As [`with_changes`](Self::with_changes); merges also drop expired keys.
+    /// As [`with_changes`](Self::with_changes); merges also drop expired keys. It leaves a large merge to
+    /// [`continue_merge`](Self::continue_merge), so that the caller can first free what the new index replaces.
     pub(crate) async fn with_changes_expiring(
         &self,
         changes: Changes,
         is_expired: IsExpired<'_>,
     ) -> Result<Self, SegmentError> {
-        let tables = compaction::add(&self.dir, &self.tables, changes, is_expired).await?;
+        let tables =
+            compaction::add(&self.dir, &self.tables, changes, is_expired, LargeMerge::Later)
+                .await?;
         Ok(Self { dir: Arc::clone(&self.dir), tables: Arc::new(tables) })
+    }
+
+    /// Does the work that [`with_changes_expiring`](Self::with_changes_expiring) has left. Its tables stay the same.
+    pub(crate) async fn continue_merge(&self, is_expired: IsExpired<'_>) {
+        compaction::continue_merge(&self.dir, &self.tables, is_expired).await;
     }
 
     /// The names of its tables, newest first.

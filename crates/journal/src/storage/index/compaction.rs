@@ -17,6 +17,14 @@ use super::table_dir::TableDir;
 use super::{Changes, IsExpired, Options, searched, tiers};
 use crate::storage::segment::{AtPath, SegmentError};
 
+/// When the large merge gets its share of the budget of a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LargeMerge {
+    Now,
+    /// In [`continue_merge`].
+    Later,
+}
+
 /// The budget of merged bytes for a change of `bytes` bytes.
 fn budget(dir: &TableDir, bytes: u64) -> u64 {
     let Options { merge_bytes_min, merge_factor, .. } = dir.options;
@@ -29,9 +37,10 @@ pub(super) async fn add(
     tables: &[Arc<Table>],
     changes: Changes,
     is_expired: IsExpired<'_>,
+    large_merge: LargeMerge,
 ) -> Result<Vec<Arc<Table>>, SegmentError> {
     let change = table_of(dir, changes, tables).await?;
-    add_table(dir, tables, change, is_expired).await
+    add_table(dir, tables, change, is_expired, large_merge).await
 }
 
 /// As [`add`], for changes that are a table already.
@@ -40,12 +49,13 @@ pub(super) async fn add_table(
     tables: &[Arc<Table>],
     change: Option<Arc<Table>>,
     is_expired: IsExpired<'_>,
+    large_merge: LargeMerge,
 ) -> Result<Vec<Arc<Table>>, SegmentError> {
     let mut tables = tables.to_vec();
     let bytes = change.as_ref().map_or(0, |table| table.bytes);
     tables.splice(0..0, change);
     let mut paused = dir.take_merge();
-    let merged = merge(dir, &mut tables, &mut paused, bytes, is_expired).await;
+    let merged = merge(dir, &mut tables, &mut paused, bytes, is_expired, large_merge).await;
     dir.set_merge(paused);
     if merged.is_err() {
         searched::forget(&tables);
@@ -61,6 +71,32 @@ pub(super) async fn add_table(
     }
     dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
     Ok(tables)
+}
+
+/// Spends the budget that the last change has left for the large merge. The next change puts a complete output in the
+/// place of its inputs, so `tables` stay valid. After an error the merge starts over.
+pub(super) async fn continue_merge(
+    dir: &TableDir,
+    tables: &[Arc<Table>],
+    is_expired: IsExpired<'_>,
+) {
+    let Some(mut merge) = dir.take_merge() else { return };
+    if let Some(group) = find_inputs(tables, &merge.inputs) {
+        let bytes = std::mem::take(&mut merge.deferred_bytes);
+        let advanced = merge.advance(&tables[group.end..], bytes, is_expired).await;
+        match advanced {
+            Ok(is_done) => merge.is_done = is_done,
+            Err(error) => {
+                merge.output.discard(dir);
+                dir.set_merge(None);
+                if !dir.report(tables, &error) {
+                    tracing::warn!(%error, "compaction of the index failed; retrying later");
+                }
+                return;
+            }
+        }
+    }
+    dir.set_merge(Some(merge));
 }
 
 /// Writes a change as a table; none if it is empty.
@@ -93,6 +129,7 @@ async fn merge(
     paused: &mut Option<Merge>,
     bytes: u64,
     is_expired: IsExpired<'_>,
+    large_merge: LargeMerge,
 ) -> Result<(), SegmentError> {
     let mut budget = budget(dir, bytes);
     loop {
@@ -101,6 +138,12 @@ async fn merge(
             stale.output.discard(dir);
         }
         let busy = paused.as_ref().and_then(|merge| find_inputs(tables, &merge.inputs));
+        if let Some(group) = busy.clone()
+            && let Some(done) = paused.take_if(|merge| merge.is_done)
+        {
+            tables.splice(group, done.output.finish(dir).await?);
+            continue;
+        }
         let paid = searched::paid_group(tables.iter());
         let paid = paid.filter(|group| tiers::is_free(group, busy.as_ref()));
         let due = tiers::next_group(tables, dir.options.tier_bytes, busy.as_ref());
@@ -126,9 +169,16 @@ async fn merge(
             break;
         }
     }
+    let budget = budget.max(4 * bytes);
+    if large_merge == LargeMerge::Later {
+        if let Some(merge) = paused {
+            merge.deferred_bytes = budget;
+        }
+        return Ok(());
+    }
     let Some(merge) = paused.take() else { return Ok(()) };
     let Some(group) = find_inputs(tables, &merge.inputs) else { return Ok(()) };
-    *paused = run(dir, merge, (tables, group), budget.max(4 * bytes), is_expired).await?;
+    *paused = run(dir, merge, (tables, group), budget, is_expired).await?;
     Ok(())
 }
 

@@ -131,6 +131,30 @@ async fn index_equals_a_map_across_merges_and_restarts() {
 }
 
 #[tokio::test]
+async fn a_large_merge_advances_between_changes_and_ends_with_the_next() {
+    const KEYS: usize = 3000;
+    let fixture = Fixture::new();
+    let mut random = Random::new(1);
+    let mut index = fixture.empty();
+    let mut model = Model::new();
+    let mut has_waited = false;
+    for _ in 0..60 {
+        let batch = batch(&mut random, KEYS, 200);
+        model.extend(batch.clone());
+        let changed = index.with_changes_expiring(batch.into_iter().collect(), &|_, _| false).await;
+        index = changed.expect("changed");
+        index.remove_others(&index.tables()).expect("removed");
+        index.continue_merge(&|_, _| false).await;
+        let paused = index.dir.take_merge();
+        has_waited |= paused.as_ref().is_some_and(|merge| merge.is_done);
+        index.dir.set_merge(paused);
+    }
+    assert!(has_waited && index.tables.len() < 30, "{} tables", index.tables.len());
+    check(&fixture.reopen(&index).expect("opens"), &model, KEYS);
+    assert_eq!(fixture.errors(&index), Vec::<String>::new());
+}
+
+#[tokio::test]
 async fn compaction_bounds_tables_and_write_amplification() {
     let fixture = Fixture::new();
     // The ratio of a change to these limits is that of 100,000 keys to the default ones.

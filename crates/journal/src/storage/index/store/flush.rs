@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::layer::Layer;
 use super::merged::Merged;
 use crate::storage::index::builder::TableBuilder;
+use crate::storage::index::compaction::LargeMerge;
 use crate::storage::index::older::OlderTables;
 use crate::storage::index::table::Table;
 use crate::storage::index::{Index, compaction};
@@ -20,7 +21,8 @@ pub(super) async fn with_runs(index: &Index, runs: &[Layer]) -> Result<Index, Se
         fill(&mut builder, runs, &index.tables).await.inspect_err(|_| builder.discard(dir))?;
         table = builder.finish(dir).await?;
     }
-    let tables = compaction::add_table(dir, &index.tables, table, &|_, _| false).await?;
+    let tables =
+        compaction::add_table(dir, &index.tables, table, &|_, _| false, LargeMerge::Now).await?;
     Ok(Index { dir: Arc::clone(dir), tables: Arc::new(tables) })
 }
 
