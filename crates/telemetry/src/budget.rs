@@ -5,19 +5,20 @@ const SECOND_US: u64 = 1_000_000;
 
 /// A rate limit of N events per second, with a burst of N (the generic cell rate algorithm).
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub struct Budget {
     interval_us: u64,
     /// When the budget is full again.
     refilled_at_us: AtomicU64,
 }
 
 impl Budget {
-    pub(crate) fn per_second(events: u64) -> Self {
+    /// A full budget of `events` per second, which must not be zero.
+    pub fn per_second(events: u64) -> Self {
         Self { interval_us: SECOND_US / events, refilled_at_us: AtomicU64::new(0) }
     }
 
     /// Takes one event from the budget; false if none is left.
-    pub(crate) fn take(&self, now: Duration) -> bool {
+    pub fn take(&self, now: Duration) -> bool {
         let now = now.as_micros() as u64;
         let take = |refilled_at: u64| {
             Some(refilled_at.max(now) + self.interval_us).filter(|next| *next <= now + SECOND_US)

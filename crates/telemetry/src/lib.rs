@@ -24,6 +24,7 @@ mod no_export;
 #[cfg(feature = "otlp")]
 pub use {export::SharedProcessor, opentelemetry, opentelemetry_sdk, tracing_opentelemetry};
 
+pub use budget::Budget;
 pub use fault_texts::FaultTexts;
 #[cfg(feature = "logs")]
 pub use logs::{FILTER, Logging, start_logging};

@@ -157,3 +157,36 @@ async fn a_node_with_root_keys_logs_the_text_of_a_fault_only_at_level_trace() {
         );
     }
 }
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "mail.queue")]
+struct QueueMail {}
+
+struct LateMailer;
+
+#[service]
+impl LateMailer {
+    async fn queue(&self, _cmd: QueueMail, _tx: &mut Tx) -> Answer<()> {
+        Err(Fault::new(catga::FaultCode::DeadlineBeforeStart, "too late").into())
+    }
+}
+
+#[test]
+fn missed_deadlines_are_one_warning_a_second_with_their_number() {
+    use catga_host::Host;
+
+    let lines = Lines::new(Level::WARN, "catga_runtime::command::durable::command_log");
+    let _guard = lines.capture();
+    catga_testkit::run(1, async |host| {
+        let node = Catga::builder().service(|_| LateMailer).host(host.clone()).start().await;
+        let node = node.expect("starts");
+        for _ in 0..100 {
+            node.send(QueueMail {}).await.expect_err("it is late");
+        }
+        host.sleep(std::time::Duration::from_secs(1)).await;
+        node.send(QueueMail {}).await.expect_err("it is late");
+    });
+    let lines = lines.take();
+    assert_eq!(lines.len(), 2, "{lines:#?}");
+    assert!(lines[1].contains(" skipped=99 "), "{lines:#?}");
+}

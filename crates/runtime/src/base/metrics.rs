@@ -3,11 +3,11 @@
 //! Other parts of the node add their metrics to [`Metrics`], which writes them all as one page of text.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_journal::Journal;
-use catga_telemetry::{FaultTexts, NodeTracer};
+use catga_telemetry::{Budget, FaultTexts, NodeTracer};
 use catga_vocabulary::Context;
 use parking_lot::Mutex;
 use prometheus_client::encoding::{prometheus_text, text};
@@ -58,6 +58,29 @@ pub(crate) struct HandlerMetrics {
     /// Reports how long each command has spent in each stage, such as the handler or the disk sync. `None` without
     /// telemetry.
     observer: Option<Arc<CommandObserver>>,
+    pub(crate) retryable_warnings: Arc<WarningLimit>,
+}
+
+/// Allows one warning a second, and counts the others.
+#[derive(Debug)]
+pub(crate) struct WarningLimit {
+    budget: Budget,
+    skipped: AtomicU64,
+}
+
+impl WarningLimit {
+    fn new() -> Self {
+        Self { budget: Budget::per_second(1), skipped: AtomicU64::new(0) }
+    }
+
+    /// If a warning may be logged `now`, returns how many were skipped since the last one.
+    pub(crate) fn admit(&self, now: Duration) -> Option<u64> {
+        if self.budget.take(now) {
+            return Some(self.skipped.swap(0, Ordering::Relaxed));
+        }
+        self.skipped.fetch_add(1, Ordering::Relaxed);
+        None
+    }
 }
 
 impl Metrics {
@@ -96,6 +119,7 @@ impl Metrics {
             slow_threshold: SlowCommands::threshold(self.telemetry.tracer.as_deref()),
             texts: self.telemetry.texts,
             observer: self.telemetry.observer(message),
+            retryable_warnings: Arc::new(WarningLimit::new()),
         }
     }
 

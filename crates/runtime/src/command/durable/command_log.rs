@@ -78,7 +78,8 @@ impl ObservedCall {
         report: Option<Report>,
         envelope: Option<&Envelope>,
     ) {
-        let took = node.host.now().saturating_sub(self.started);
+        let now = node.host.now();
+        let took = now.saturating_sub(self.started);
         let result = ended.result;
         let is_slow = took >= metrics.slow_threshold;
         metrics.record(result, took);
@@ -98,7 +99,7 @@ impl ObservedCall {
             SlowCommands::note(node, &command);
         }
 
-        log(metrics, ended, report.as_ref(), envelope, took);
+        log(metrics, ended, report.as_ref(), envelope, took, now);
         if let Some(stopwatch) = &self.stopwatch {
             stopwatch.finish(result, report.map(|report| report.message_id));
         }
@@ -130,12 +131,15 @@ fn panic_of_layer(command: &str, panic: &str, is_admitted: bool) -> Fault {
 }
 
 /// Writes the one log line of a call: a warning for a fault, and a debug line for anything else.
+///
+/// Of the retryable faults of a command, one a second is a warning. Its field `skipped` counts those since the last.
 fn log(
     metrics: &HandlerMetrics,
     ended: &EndedCall<'_>,
     report: Option<&Report>,
     envelope: Option<&Envelope>,
     took: Duration,
+    now: Duration,
 ) {
     let correlation_id = envelope.and_then(|envelope| envelope.context.correlation.as_deref());
     let id = report.map(|report| tracing::field::display(report.message_id));
@@ -159,8 +163,16 @@ fn log(
             tracing::debug!(command, id, correlation_id, duration_ms, %fault, "failed");
         }
         (_, Some(fault)) => {
+            // Under overload or in an outage, each of thousands of commands fails with such a fault.
+            let admitted =
+                if fault.is_retryable() { metrics.retryable_warnings.admit(now) } else { Some(0) };
             let fault = metrics.texts.logged(fault);
-            tracing::warn!(command, id, correlation_id, duration_ms, %fault, "failed");
+            if let Some(count) = admitted {
+                let skipped = (count > 0).then_some(count);
+                tracing::warn!(command, id, correlation_id, duration_ms, skipped, %fault, "failed");
+            } else {
+                tracing::debug!(command, id, correlation_id, duration_ms, %fault, "failed");
+            }
         }
     }
 }
