@@ -71,7 +71,7 @@ pub(crate) use self::cursors::durable_offset::{
 };
 pub use self::cursors::reader::{Delivered, EventReader};
 pub(crate) use self::dead_letters::admin::SubscriberAdmin;
-pub(crate) use self::dead_letters::wanted::is_failure_wanted;
+pub(crate) use self::dead_letters::wanted::{is_failure_wanted, watch_taken_events};
 pub(crate) use self::delivery::ephemeral::TimeLimited;
 pub(crate) use self::delivery::pause::apply_pauses;
 pub use self::each_node::cursor_store::CursorStore;

@@ -1,3 +1,5 @@
+use std::sync::OnceLock;
+
 use catga_engine::RecordHead;
 use catga_vocabulary::StreamName;
 use parking_lot::Mutex;
@@ -20,14 +22,25 @@ pub struct RecordPage {
 /// watch.written("job/3");
 /// assert_eq!(watch.take_lowest().as_deref(), Some("job/3"));
 /// assert_eq!(watch.take_lowest(), None);
+///
+/// watch.narrow_to("/end");
+/// watch.written("job/3/start");
+/// watch.written("job/7/end");
+/// assert_eq!(watch.take_lowest().as_deref(), Some("job/7/end"));
 /// ```
 #[derive(Debug, Default)]
 pub struct RecordWatch {
     lowest: Mutex<Option<String>>,
     changed: Notify,
+    ending: OnceLock<&'static str>,
 }
 
 impl RecordWatch {
+    /// From now on, ignores the writes of records whose keys lack this `ending`. Only the first call counts.
+    pub fn narrow_to(&self, ending: &'static str) {
+        self.ending.get_or_init(|| ending);
+    }
+
     /// Waits until a record was written or deleted since the last wait ended.
     ///
     /// # Cancel safety
@@ -43,6 +56,10 @@ impl RecordWatch {
 
     /// Reports that records from `key` on may have been written.
     pub fn written(&self, key: &str) {
+        // A prefix stands for all records below it.
+        if self.ending.get().is_some_and(|ending| !key.ends_with(*ending)) && !key.ends_with('/') {
+            return;
+        }
         let mut lowest = self.lowest.lock();
         if lowest.as_deref().is_none_or(|lowest| key < lowest) {
             *lowest = Some(key.to_owned());

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::BoxFuture;
-use catga_vocabulary::{Fault, Offset, Timestamp};
+use catga_journal::RecordWatch;
+use catga_vocabulary::{Fault, Timestamp};
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -35,17 +36,26 @@ pub(crate) struct JobRuntime {
     /// was due.
     pub(super) due_schedules: Mutex<BTreeMap<String, u64>>,
     pub(super) is_failure_wanted: IsFailureWanted,
-    /// What the node last found out about subscribers of `SendFailed`.
-    pub(super) wanted: Mutex<Option<WantedAt>>,
+    /// Reports that a subscriber may take further events. Read only while `wanted` is locked.
+    pub(super) taken_events: Arc<RecordWatch>,
+    pub(super) wanted: Mutex<Wanted>,
     pub(super) metrics: JobMetrics,
 }
 
-/// Whether a subscriber took `SendFailed`, at a time of the host's clock and an offset of the journal.
+/// What the node has found out about subscribers of `SendFailed`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Wanted {
+    /// The number of reports of [`JobRuntime::taken_events`] so far.
+    pub(super) changes: u64,
+    pub(super) last: Option<WantedAt>,
+}
+
+/// Whether a subscriber took `SendFailed`, at a time of the host's clock and after so many [changes](Wanted::changes).
 #[derive(Clone, Copy)]
 pub(super) struct WantedAt {
     pub(super) is_wanted: bool,
     pub(super) at: Duration,
-    pub(super) applied: Offset,
+    pub(super) changes: u64,
 }
 
 pub(super) struct JobMetrics {
@@ -66,6 +76,7 @@ impl JobRuntime {
         calls: Arc<Calls>,
         schedules: Vec<CheckedSchedule>,
         is_failure_wanted: IsFailureWanted,
+        taken_events: Arc<RecordWatch>,
         metrics: &Metrics,
     ) -> Arc<Self> {
         let metrics = JobMetrics {
@@ -85,6 +96,7 @@ impl JobRuntime {
             schedules,
             due_schedules: Mutex::default(),
             is_failure_wanted,
+            taken_events,
             wanted: Mutex::default(),
             metrics,
         })

@@ -14,7 +14,7 @@ use crate::jobs::{JobRuntime, ScheduledJobs};
 use crate::sagas::{SagaRuntime, ScheduledSagas};
 use crate::scheduler::scheduled_work::{Queue, Registration};
 use crate::scheduler::{Scheduler, owner};
-use crate::subscribers::is_failure_wanted;
+use crate::subscribers::{is_failure_wanted, watch_taken_events};
 
 /// All kinds of work. A draining node waits for the workers of each kind in this order.
 ///
@@ -46,7 +46,9 @@ impl Scheduling {
         metrics: &Metrics,
     ) -> Self {
         let calls = Calls::new(scheduler.clone(), links);
-        let jobs = JobRuntime::new(calls.clone(), schedules, is_failure_wanted, metrics);
+        let taken_events = watch_taken_events(&*scheduler.node.journal);
+        let jobs =
+            JobRuntime::new(calls.clone(), schedules, is_failure_wanted, taken_events, metrics);
         let sagas = SagaRuntime::new(calls.clone(), jobs.clone(), saga_hook, metrics);
         Self { scheduler, calls, jobs, sagas }
     }

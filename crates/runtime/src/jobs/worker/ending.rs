@@ -27,12 +27,11 @@ use crate::base::retry_hints::RetryHints;
 use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, derived_key};
 use crate::jobs::kept_status::{JobEnd, KeptStatus};
-use crate::jobs::runtime::WantedAt;
+use crate::jobs::runtime::{Wanted, WantedAt};
 use crate::jobs::{JobRecord, follow_up, recurring};
 
 /// A handler with a `Tx` records a rejection in its own effect, so the node must know beforehand whether the failure
-/// event has a subscriber. It looks again for a job that was sent after the last look found none, and otherwise at most
-/// this often.
+/// event has a subscriber. It looks again once a subscriber takes other events, and otherwise at most this often.
 pub(super) const WANTED_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Follows a rejection of the kind `Forbidden` or `Unauthenticated`.
@@ -232,7 +231,7 @@ impl DueJob<'_> {
     }
 
     /// True if a failure of this job records the event [`SendFailed`]. What the node has found out about the
-    /// subscribers within `age_max` is used again, unless a first subscriber may have come before this job was sent.
+    /// subscribers within `age_max` is used again, unless a subscriber takes other events since then.
     ///
     /// There is no event if the job has recorded one before an operator retried it, if another failure has led to the
     /// job, or if it repeats the compensation of a saga.
@@ -246,17 +245,20 @@ impl DueJob<'_> {
         }
 
         let now = self.scheduler.node.host.now();
-        let known = *self.jobs.wanted.lock();
-        if let Some(WantedAt { is_wanted, at, applied }) = known
-            && now.saturating_sub(at) < age_max
-            && (is_wanted || self.job.offset <= applied)
+        let Wanted { changes, last } = {
+            let mut wanted = self.jobs.wanted.lock();
+            wanted.changes += u64::from(self.jobs.taken_events.take_lowest().is_some());
+            *wanted
+        };
+        if let Some(last) = last
+            && last.changes == changes
+            && now.saturating_sub(last.at) < age_max
         {
-            return Ok(is_wanted);
+            return Ok(last.is_wanted);
         }
-        let applied = self.scheduler.node.journal.applied().get();
         let is_wanted =
             (self.jobs.is_failure_wanted)(&self.scheduler.commands, SendFailed::NAME).await?;
-        *self.jobs.wanted.lock() = Some(WantedAt { is_wanted, at: now, applied });
+        self.jobs.wanted.lock().last = Some(WantedAt { is_wanted, at: now, changes });
         Ok(is_wanted)
     }
 

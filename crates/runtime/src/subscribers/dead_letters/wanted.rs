@@ -1,10 +1,14 @@
 //! Finds out whether any subscriber takes a [failure event](crate::base::failure_events). If none does, the event is
 //! not recorded.
 
+use std::sync::Arc;
+
 use catga_host::BoxFuture;
+use catga_journal::{Journal, RecordWatch};
 use catga_vocabulary::Fault;
 
 use crate::command::Commands;
+use crate::subscribers::cursors::records::PREFIX;
 use crate::subscribers::recorded_subscribers;
 use crate::subscribers::renames::event_names::EventNames;
 
@@ -28,4 +32,12 @@ pub(crate) fn is_failure_wanted<'a>(
         }
         Ok(false)
     })
+}
+
+/// Reports each write after which [`is_failure_wanted`] may become true: that of a subscriber's [`EventNames`]. Its first
+/// cursor is written in the same effect.
+pub(crate) fn watch_taken_events(journal: &dyn Journal) -> Arc<RecordWatch> {
+    let watch = journal.watch_records(PREFIX);
+    watch.narrow_to("/events");
+    watch
 }
