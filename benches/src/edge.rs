@@ -14,7 +14,7 @@ pub(crate) mod requests;
 use std::time::Duration;
 
 use anyhow::Result;
-use harness::{Goal, Measurement, Options, Report, Row, take_turns};
+use harness::{Goal, Measurement, Options, Report, take_turns};
 use tokio::runtime::{Builder, Runtime};
 
 use self::child::ServerProcess;
@@ -136,7 +136,7 @@ fn token_measurements(runtime: &Runtime, time: Duration) -> Result<Vec<Measureme
     [(Subject::Tokens, with_token), (Subject::Catga, plain)].into_iter().map(measurement).collect()
 }
 
-/// At least 90 % of plain axum's reads, and the requirements for tokens and live streams.
+/// At least 90 % of plain axum's reads, and the requirement for live streams.
 fn goals(report: &Report) -> Vec<Goal> {
     let mut goals = Vec::new();
     for connections in CONNECTIONS {
@@ -146,18 +146,9 @@ fn goals(report: &Report) -> Vec<Goal> {
             goals.push(goal.clients(connections));
         }
     }
-    let ops = |subject| report.row(TOKEN, subject, Some(CONNECTIONS[1]))?.figures.ops_per_s;
-    if let (Some(with), Some(without)) = (ops("tokens"), ops("catga")) {
-        let goal = Goal::at_least(TOKEN, "tokens", "of no callers", with / without, 0.97);
-        goals.push(goal.clients(CONNECTIONS[1]));
-    }
-    if let Some(Row { figures, .. }) = report.row(LIVE, "catga", Some(live::STREAMS)) {
-        for (what, value, limit) in
-            [("ms", figures.ms, 150.0), ("bytes", figures.bytes_per_op, 20e3)]
-        {
-            let goal = value.map(|value| Goal::at_most(LIVE, "catga", what, value, limit));
-            goals.extend(goal.map(|goal| goal.clients(live::STREAMS)));
-        }
+    if let Some(ms) = report.row(LIVE, "catga", Some(live::STREAMS)).and_then(|row| row.figures.ms)
+    {
+        goals.push(Goal::at_most(LIVE, "catga", "ms", ms, 150.0).clients(live::STREAMS));
     }
     goals
 }

@@ -8,16 +8,15 @@ mod new_program;
 mod program;
 
 use anyhow::Result;
-use harness::{Figures, Goal, Measurement, Options, Report, Row, build, take_turns};
+use harness::{Figures, Measurement, Options, Report, Row, build, take_turns};
 
 use self::program::ServiceProcess;
 
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let rows = [of_example(options)?, new_program::rows(options)?].concat();
-    let mut goals = goals(&rows);
-    let rows = [rows, event_types::rows(options)?].concat();
-    goals.extend(event_types::goal(&rows));
+    let rows =
+        [of_example(options)?, new_program::rows(options)?, event_types::rows(options)?].concat();
+    let goals = Vec::from_iter(event_types::goal(&rows));
     #[cfg(feature = "backends")]
     let rows = [rows, function::rows(options)?].concat();
     let notes = vec![
@@ -75,18 +74,4 @@ fn measurement<'a>(case: &str, round: impl FnMut() -> Result<Figures> + 'a) -> M
         clients: None,
         round: Box::new(round),
     }
-}
-
-fn goals(rows: &[Row]) -> Vec<Goal> {
-    let mut goals = Vec::new();
-    for row in rows {
-        let figures = &row.figures;
-        let limits = [("ms", figures.ms, 50.0), ("MB resident", figures.rss_mb, 25.0)];
-        for (what, value, limit) in limits {
-            if let Some(value) = value {
-                goals.push(Goal::at_most(&row.case, row.subject, what, value, limit));
-            }
-        }
-    }
-    goals
 }

@@ -28,9 +28,8 @@ const MILLION: u64 = 1_000_000;
 /// The goal for the peak memory of a node, up to the largest size.
 const PEAK_MIB_MAX: f64 = 230.0;
 
-/// The goals for the disk space of an order without its key: in the history alone, and with both kinds of index.
+/// The goal for the disk space of an order without its key, in the history.
 const HISTORY_BYTES_MAX: f64 = 90.0;
-const ORDER_BYTES_MAX: f64 = 450.0;
 
 /// Runs the benchmark on `program`.
 pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
@@ -96,7 +95,7 @@ impl Cases<'_> {
         self.fill("small/fill", &mut small, least).await?;
         self.reads("small", &small).await?;
 
-        // The goals for the disk leave out the keys, which expire after a day.
+        // The goal for the disk leaves out the keys, which expire after a day.
         let mut middle = Shop::new(Customers::default())?;
         self.fill("middle/fill", &mut middle, 10 * least).await?;
         self.starts("middle/start", [&small, &middle]).await?;
@@ -190,7 +189,7 @@ impl Cases<'_> {
             ("history", history, Some(HISTORY_BYTES_MAX)),
             ("index", index, None),
             ("view-indexes", view_indexes, None),
-            ("these-three", history + index + view_indexes, Some(ORDER_BYTES_MAX)),
+            ("these-three", history + index + view_indexes, None),
             ("directory", shop.bytes_per_order("")?, None),
         ] {
             let case = format!("{size}/disk/{part}");

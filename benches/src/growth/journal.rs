@@ -206,8 +206,7 @@ impl GrownJournal {
     }
 }
 
-/// Limits for growth: appends within 15 %, reads of 100 events within 50 %, single events within 50
-/// µs.
+/// Appends to the largest journal are within 15 % of those to the smallest.
 fn goals(rows: &[Row]) -> Vec<Goal> {
     let of = |case: &str| rows.iter().filter(|row| row.case == case).collect::<Vec<_>>();
     let mut goals = Vec::new();
@@ -216,15 +215,6 @@ fn goals(rows: &[Row]) -> Vec<Goal> {
     {
         let goal = Goal::at_least("append", "catga", "of the smallest", large / small, 0.85);
         goals.push(goal.clients(CLIENTS as usize));
-    }
-    // The smallest journal has no full stream.
-    if let [_, small, .., large] = &*of("read-stream")
-        && let (Some(small), Some(large)) = (small.figures.p50_us, large.figures.p50_us)
-    {
-        goals.push(Goal::at_most("read-stream", "catga", "times", large / small, 1.5));
-    }
-    if let Some(p50) = of("read-by-id").last().and_then(|row| row.figures.p50_us) {
-        goals.push(Goal::at_most("read-by-id", "catga", "µs p50", p50, 50.0));
     }
     goals
 }

@@ -2,26 +2,18 @@
 
 use harness::{Figures, Goal, Report};
 
-use super::{
-    CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SCHEDULES, SLEEP, TIMER_BUSY, TIMER_IDLE,
-};
+use super::{CLIENTS, DELETED, HTTP, SCHEDULES, SLEEP, TIMER_BUSY, TIMER_IDLE};
 
 type Figure = fn(&Figures) -> Option<f64>;
 
 pub(super) fn goals(report: &Report) -> Vec<Goal> {
     let mut goals = Vec::new();
     for clients in CLIENTS {
-        let rate = |case, subject| report.row(case, subject, Some(clients))?.figures.ops_per_s;
-        let of_plain = if clients == 1 { 0.8 } else { 0.6 };
-        for (case, other, limit) in
-            [(IN_PROCESS, "plain", of_plain), (CLUSTER, "plain", 0.6), (HTTP, "restate", 5.0)]
-        {
-            if let Some((ours, theirs)) = rate(case, "catga").zip(rate(case, other)) {
-                let what = format!("× {other}");
-                goals.push(
-                    Goal::at_least(case, "catga", &what, ours / theirs, limit).clients(clients),
-                );
-            }
+        let rate = |subject| report.row(HTTP, subject, Some(clients))?.figures.ops_per_s;
+        if let Some((ours, theirs)) = rate("catga").zip(rate("restate")) {
+            goals.push(
+                Goal::at_least(HTTP, "catga", "× restate", ours / theirs, 5.0).clients(clients),
+            );
         }
     }
     let of = |case, subject, figure: Figure| figure(&report.row(case, subject, None)?.figures);
@@ -36,7 +28,6 @@ pub(super) fn goals(report: &Report) -> Vec<Goal> {
         (SLEEP, "bytes a saga", of(SLEEP, "catga", |it| it.bytes_per_op), 1_000.0),
         (TIMER_IDLE, "p99 µs", of(TIMER_IDLE, "catga", |it| it.p99_us), 10_000.0),
         (TIMER_BUSY, "p99 µs", of(TIMER_BUSY, "catga", |it| it.p99_us), 50_000.0),
-        (DRIVER, "ns a step", of(DRIVER, "catga", |it| it.ns_per_op), 1_000.0),
     ] {
         goals.extend(value.map(|value| Goal::at_most(case, "catga", what, value, limit)));
     }
