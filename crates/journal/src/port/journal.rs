@@ -7,7 +7,7 @@ use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::BoxFuture;
 use catga_vocabulary::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
-    StreamSlice, Timestamp,
+    StreamSlice,
 };
 
 use super::default_reads;
@@ -114,17 +114,6 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn message_id(&self, offset: Offset) -> BoxFuture<'_, Result<MessageId, Fault>> {
         let outcome = self.outcome(offset);
         Box::pin(async { Ok(outcome.await?.message_id) })
-    }
-
-    /// The wall time of the effect at `offset`, also if it has no events or they are forgotten. None if this journal
-    /// cannot tell.
-    ///
-    /// # Errors
-    /// When there is no record at `offset`, or it cannot be read.
-    #[doc(hidden)]
-    fn recorded_at(&self, offset: Offset) -> Result<Option<Timestamp>, Fault> {
-        let _ = offset;
-        Ok(None)
     }
 
     /// A hash of the id and the time of the effect at `offset`, which no compaction changes. Two copies of a data

@@ -4,7 +4,7 @@ use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, Remembered, Remem
 use catga_host::{BoxFuture, timeout};
 use catga_vocabulary::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
-    StreamSlice, Timestamp,
+    StreamSlice,
 };
 use std::future::ready;
 use std::ops::ControlFlow;
@@ -93,10 +93,6 @@ impl<L: Log> Journal for Replica<L> {
 
     fn message_id(&self, offset: Offset) -> BoxFuture<'_, Result<MessageId, Fault>> {
         Box::pin(ready(reads::message_id(&self.shared, offset)))
-    }
-
-    fn recorded_at(&self, offset: Offset) -> Result<Option<Timestamp>, Fault> {
-        reads::recorded_at(&self.shared, offset)
     }
 
     fn stamp(&self, offset: Offset) -> Result<Option<u64>, Fault> {

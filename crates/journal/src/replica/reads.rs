@@ -2,8 +2,7 @@
 
 use catga_engine::{Effect, RecordHead};
 use catga_vocabulary::{
-    Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName, StreamSlice, Timestamp,
-    payload_hash,
+    Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName, StreamSlice, payload_hash,
 };
 
 use super::shared::ReplicaShared;
@@ -29,17 +28,6 @@ pub(super) fn annotated_outcome(
 pub(super) fn message_id(shared: &ReplicaShared, offset: Offset) -> Result<MessageId, Fault> {
     let recent = |history: &History, offset| Some(history.ids(offset)?.0);
     effect(shared, offset, recent, |older, offset| Ok(older.record(offset)?.effect.id))
-}
-
-pub(super) fn recorded_at(
-    shared: &ReplicaShared,
-    offset: Offset,
-) -> Result<Option<Timestamp>, Fault> {
-    if offset == Offset::ZERO {
-        return Ok(None);
-    }
-    let durable = |older: &DurableState, offset| Ok(older.record(offset)?.effect);
-    Ok(Some(effect(shared, offset, History::effect, durable)?.at))
 }
 
 /// See [`Journal::stamp`](crate::Journal::stamp). Backups store it, so it must never change.

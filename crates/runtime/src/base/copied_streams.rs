@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catga_vocabulary::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
+use catga_vocabulary::{Fault, NewEvent, StreamName};
 
 use super::shard_rule::ShardRule;
 
@@ -13,16 +13,11 @@ use super::shard_rule::ShardRule;
 /// events. Every effect that copies events also appends an event to a cursor stream.
 pub(crate) const CURSOR_CATEGORY: &str = "catga.import";
 
-/// Given the last event of a copied effect, returns its application and the offset of the original there.
-pub(crate) type CopiedFrom = fn(&RecordedEvent) -> Option<(String, Offset)>;
-
 /// Says which streams are copies, and which belong to other shards.
 #[derive(Default)]
 pub(crate) struct CopiedStreams {
     /// The copied categories, as pairs of the category's name in this journal and the application that owns it.
     pub(crate) categories: Vec<(String, String)>,
-    /// Set if there are `categories`. The function is defined in the later folder `applications`.
-    pub(crate) copied_from: Option<CopiedFrom>,
     /// Rejects the streams, leases and tags of other shards. `None` if the application is not a shard.
     pub(crate) of_shard: Option<Arc<dyn ShardRule>>,
 }

@@ -43,7 +43,7 @@ pub(crate) use self::count::JobCount;
 pub(crate) use self::current_work::{CurrentWork, cause_of_call};
 pub(crate) use self::got_events::GotEvents;
 pub(crate) use self::passed_cause::PassedCause;
-pub(crate) use self::remote_cause::{CauseOfWork, EarlierEvent, RemoteCause, SKEW_MS, events_at};
+pub(crate) use self::remote_cause::{CauseOfWork, EarlierEvent, RemoteCause};
 pub(crate) use self::served::ServedStatuses;
 use crate::command::Commands;
 use crate::command::commit::Writes;

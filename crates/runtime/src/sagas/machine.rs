@@ -93,7 +93,6 @@
 //! - [`retries`] schedules the next attempt, [`retry_policy`] finds a `.retry(…)`, and [`streaks`] reports failures.
 //! - [`signals`] reads awaited events and children, [`event_wait`] searches one stream, and [`rounds`] decides which
 //!   saga gets an event.
-//! - [`late_copies`] judges an event of another application by the time of its original.
 //! - [`ending`] ends a run, and records what its compensations have done.
 //!
 //! [`repair`]: super::operators::repair
@@ -104,7 +103,6 @@ mod ending;
 mod event_wait;
 mod finishing;
 mod injection;
-mod late_copies;
 mod open_steps;
 mod planning;
 mod remote_calls;

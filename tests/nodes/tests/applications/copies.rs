@@ -63,61 +63,6 @@ fn the_copy_of_an_imported_event_ends_no_wait() {
     });
 }
 
-/// Cuts the applications apart, and records a charge whose copy has to wait.
-async fn charge_without_copy(shop: &Shop, cents: i64) {
-    shop.disturb(|it| it.lost_requests = 1.0);
-    // The read that waits now is not disturbed.
-    shop.pass(MINUTE).await;
-    publish(shop, 1, cents).await;
-}
-
-#[test]
-fn a_saga_does_not_get_the_late_copy_of_an_earlier_event() {
-    run(1, async |host| {
-        let function = function!(|saga| {
-            saga.send(Charge { cents: 5 }).await?;
-            Ok(saga.next::<Charged>(&1).await?.cents)
-        });
-        let shop = Shop::start(&host, function).await;
-        charge_without_copy(&shop, 1).await;
-        shop.pass(2 * SECOND).await;
-        shop.assert_running_for(SECOND).await;
-        shop.calls.heal();
-        assert_eq!(shop.flow(5 * MINUTE).await, Ok(5));
-    });
-}
-
-#[test]
-fn a_late_copy_from_just_before_the_saga_pauses_it() {
-    run(1, async |host| {
-        let function = function!(|saga| Ok(saga.next::<Charged>(&1).await?.cents));
-        let shop = Shop::start(&host, function).await;
-        charge_without_copy(&shop, 1).await;
-        shop.pass(2 * SECOND).await;
-        publish(&shop, 1, 2).await;
-        shop.pass(SECOND / 2).await;
-        shop.assert_running_for(SECOND).await;
-        shop.calls.heal();
-        let reason = shop.reach(SagaState::Paused).await.summary.reason.expect("a reason");
-        assert!(reason.contains("the clocks cannot tell"), "{reason}");
-        shop.saga().accept().await.expect("paused");
-        assert_eq!(shop.flow(MINUTE).await, Ok(2));
-    });
-}
-
-#[test]
-fn a_saga_gets_the_copy_of_its_steps_event_whatever_the_clocks_say() {
-    run(1, async |host| {
-        let function = function!(|saga| {
-            saga.send(Charge { cents: 5 }).await?;
-            Ok(saga.next::<Charged>(&1).await?.cents)
-        });
-        let shop = Shop::start(&host, function).await;
-        shop.machines.host(ORDERS).step_wall(MINUTE);
-        assert_eq!(shop.flow(MINUTE).await, Ok(5));
-    });
-}
-
 #[test]
 fn a_copy_from_now_has_the_event_of_the_first_step() {
     let function = function!(|saga| {

@@ -23,7 +23,7 @@ use crate::base::copied_streams::CURSOR_CATEGORY;
 
 /// How much the clocks of two applications are assumed to differ. An event that seems to precede the cause by at most
 /// this time may in fact have followed it.
-pub(crate) const SKEW_MS: u64 = 1000;
+const SKEW_MS: u64 = 1000;
 
 /// A cause as it travels between applications, with a call or with a copied event.
 #[derive(Clone, PartialEq, Message)]
@@ -229,7 +229,7 @@ impl RemoteCause {
 }
 
 /// Reads the events of the effect at `offset`. Without an offset, there are none.
-pub(crate) async fn events_at(
+async fn events_at(
     journal: &dyn Journal,
     offset: Option<u64>,
 ) -> Result<Vec<RecordedEvent>, Fault> {

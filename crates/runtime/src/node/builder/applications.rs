@@ -10,7 +10,6 @@ use catga_vocabulary::{DeclaredContract, Layer, Request, RequestVisitor};
 
 use super::assembly::Assembly;
 use super::shards::{add_sharded, check_export_to_shards};
-use crate::applications::copies::cursor::copied_from;
 use crate::applications::copies::event_type::EventTypes;
 use crate::applications::{
     Callee, CheckedImport, ImportDispatch, ImportOptions, bad_import, is_command, start_tasks,
@@ -145,7 +144,6 @@ impl Assembly {
 
         if let Some(copy) = &import.copy {
             self.declare_events(&copy.events);
-            self.copied.copied_from = Some(copied_from);
             // Several events may share a category, but all streams of a category must come from the same source.
             for category in copy.events.0.iter().map(|event| event.stored_category()) {
                 match self.copied.source_of(&category) {

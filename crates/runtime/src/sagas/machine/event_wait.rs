@@ -12,7 +12,6 @@
 //! | was dropped with a future of the function | `Function::check_dropped_events` |
 //! | was dropped with a child | [`dropped_children`](crate::sagas::waits::dropped_children) |
 //! | may belong to another saga, or precedes a postponement | [`rounds`](super::rounds) |
-//! | is the copy of one from just before the cause | [`late_copies`](super::late_copies) |
 //! | may be forgotten | this file |
 //!
 //! An operator then gives the saga the event, or lets it go on without. A wait with `.may_miss_events()` never pauses.

@@ -55,7 +55,6 @@ use parking_lot::Mutex;
 
 use self::result_index::ResultIndex;
 use super::event_wait::{EventWait, NextEvent};
-use super::late_copies::Original;
 use crate::base::race::yield_now;
 use crate::command::admission::former_keys;
 use crate::command::jobs::{Chain, EarlierEvent, RemoteCause};
@@ -85,10 +84,6 @@ const PAGES_MAX: usize = 64;
 /// Why a wait may miss an event.
 const OF_OTHER_APPLICATION: &str =
     "a saga of another application may have received it, or it came just before the cause";
-
-/// Why a wait may miss an event.
-const JUST_BEFORE_CAUSE: &str =
-    "the clocks cannot tell whether another application recorded it before the saga's cause";
 
 /// The number of events in one read.
 const BACKWARD_PAGE: usize = 16;
@@ -262,33 +257,26 @@ impl EventWait<'_> {
         let journal = &*self.node.journal;
         let claims = &self.event_waits.claims;
         let cause = saga.history.began.cause.as_ref();
-        let remote_cause = cause.and_then(|cause| cause.remote.as_deref());
 
         while let Some(event) = self.find(end).await? {
+            // A saga without a chain competes with no other saga.
+            let Some((chain, cause)) = chain.zip(cause) else { return Ok(NextEvent::Found(event)) };
             self.cursor = EventCursor::of(&event.meta);
 
             // If the chain passes through another application, skip an event that a saga there has received.
-            if let Some(remote_cause) = remote_cause
-                && Box::pin(remote_cause.got.has(journal, &event)).await?
-            {
-                continue;
-            }
-
-            let original = self.original_of(&event).await?;
-            if original == Original::BeforeCause {
-                continue;
-            }
-            if let Some(why) = self.doubt_about_copy(original, remote_cause, &event) {
-                match self.may_miss(MissedEvents::only(self.cursor), why) {
-                    Some(blocker) => return Ok(NextEvent::InDoubt(blocker)),
-                    None => continue,
+            if let Some(remote_cause) = &cause.remote {
+                if Box::pin(remote_cause.got.has(journal, &event)).await? {
+                    continue;
+                }
+                if self.is_late_copy(remote_cause, &event) {
+                    match self.may_miss(MissedEvents::only(self.cursor), OF_OTHER_APPLICATION) {
+                        Some(blocker) => return Ok(NextEvent::InDoubt(blocker)),
+                        None => continue,
+                    }
                 }
             }
 
-            // A saga without a chain competes with no other saga.
-            let Some((chain, cause)) = chain.zip(cause) else { return Ok(NextEvent::Found(event)) };
-
-            let is_early = self.cursor.offset < round_start || original == Original::BeforeRound;
+            let is_early = self.cursor.offset < round_start;
             let applied = journal.applied().get();
             let unclaimed_upto = *claims.unclaimed_upto.lock().get_or_insert(applied);
             let taken = if is_early {
@@ -313,7 +301,7 @@ impl EventWait<'_> {
             } else if is_untaken && claims.claim(chain, saga, &event, is_early) {
                 return Ok(NextEvent::Found(event));
             } else {
-                self.pass_over(chain, round_start, is_early, taken)
+                self.pass_over(chain, round_start, taken)
             };
             if let Some(blocker) = blocker {
                 return Ok(NextEvent::InDoubt(blocker));
@@ -352,10 +340,10 @@ impl EventWait<'_> {
         &mut self,
         chain: Chain,
         round_start: u64,
-        is_early: bool,
         taken: TakenByOther,
     ) -> Option<Box<Blocker>> {
         let missed = MissedEvents::only(self.cursor);
+        let is_early = self.cursor.offset < round_start;
         match taken {
             // This is the normal case for the event of an earlier round.
             TakenByOther::Yes if is_early => {
@@ -369,7 +357,7 @@ impl EventWait<'_> {
             // A wait that goes on skips all remaining early events, rather than risk taking one that another saga has
             // received.
             TakenByOther::Unknown => {
-                self.cursor.offset = self.cursor.offset.max(round_start);
+                self.cursor.offset = round_start;
                 self.may_miss(missed, OF_FORGOTTEN_ROUND)
             }
         }
@@ -400,20 +388,10 @@ impl EventWait<'_> {
         }
     }
 
-    /// Why it is unclear whether the saga gets `event`, if that was copied from another application. The copy may
-    /// arrive after a round has begun, so its offset does not show that it is early.
-    fn doubt_about_copy(
-        &self,
-        original: Original,
-        cause: Option<&RemoteCause>,
-        event: &RecordedEvent,
-    ) -> Option<&'static str> {
-        if cause.is_some_and(|cause| cause.precedes_round(event))
-            && self.node.copied.source_of(self.stream.category()).is_some()
-        {
-            return Some(OF_OTHER_APPLICATION);
-        }
-        (original == Original::InDoubt).then_some(JUST_BEFORE_CAUSE)
+    /// True if `event` was copied from another application, and the original happened before the saga's round. The copy
+    /// may arrive after the round has begun, so its offset does not show that it is early.
+    fn is_late_copy(&self, cause: &RemoteCause, event: &RecordedEvent) -> bool {
+        cause.precedes_round(event) && self.node.copied.source_of(self.stream.category()).is_some()
     }
 
     /// Finds out whether another family of `chain` has received the event at this wait's cursor. `event_name` is that
