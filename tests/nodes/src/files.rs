@@ -38,8 +38,16 @@ pub fn save_disk(host: &VirtualHost, to: &Path) {
 /// # Panics
 /// If a file cannot be read or written.
 pub async fn load_disk(host: &VirtualHost, from: &Path) {
+    load_dir(host, from, "data").await;
+}
+
+/// Copies the directory `name` in the real directory `from` to the root of `host`.
+///
+/// # Panics
+/// If a file cannot be read or written.
+pub async fn load_dir(host: &VirtualHost, from: &Path, name: &str) {
     let files = host.files();
-    let mut unread = vec![PathBuf::from("data")];
+    let mut unread = vec![PathBuf::from(name)];
     while let Some(dir) = unread.pop() {
         let copied_dir = Path::new("/").join(&dir);
         for entry in fs::read_dir(from.join(&dir)).expect("a directory") {

@@ -17,6 +17,6 @@ mod wait;
 
 pub use answers::fault;
 pub use cluster::{NAMES, TestCluster, endpoint, leader, name};
-pub use files::{copy_dir, load_disk, save_disk};
+pub use files::{copy_dir, load_dir, load_disk, save_disk};
 pub use shared_backend::SharedBackend;
 pub use wait::{ms, wait_until};

@@ -6,14 +6,16 @@ mod going_back;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga::admin::People;
 use catga::prelude::*;
 use catga::tools::{Which, restore, restore_on};
-use catga::{FaultCode, Personal, RootKeys};
+use catga::{DataDir, FaultCode, Personal, RootKeys};
 use catga_fuzz::by_tier;
-use catga_tests::{TestCluster, copy_dir};
+use catga_testkit::VirtualHost;
+use catga_tests::{TestCluster, copy_dir, load_dir, load_disk, save_disk};
 
 const OLD: &str = "a00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 const NEW: &str = "b00102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
@@ -224,6 +226,38 @@ async fn a_restarted_node_lists_erasures_with_its_backups_and_a_copy_does_not()
     Ok(())
 }
 
+/// `GOLDEN_BACKUP_DIRECTORIES=DIR` writes the directory. The disk is virtual, since the note has absolute paths.
+#[test]
+fn erasures_are_listed_with_the_backups_that_an_earlier_release_has_noted() {
+    let start_on = async |host: &Arc<VirtualHost>| {
+        let builder = Catga::builder().personal_data(RootKeys::parse(OLD).expect("a key"));
+        let builder = builder.service(|n| Customers { names: n.projection(), people: n.people() });
+        let builder = builder.name("golden").host(host.clone());
+        let builder = builder.data_dir(DataDir::new("/data").segment_bytes(4096));
+        Box::pin(builder.start()).await.expect("it starts")
+    };
+    if let Some(dir) = std::env::var_os("GOLDEN_BACKUP_DIRECTORIES") {
+        catga_testkit::run(1, async |host| {
+            let node = start_on(&host).await;
+            rename(&node, 1, "Ann").await.expect("renamed");
+            node.backup("/backups").await.expect("a backup");
+            node.shutdown().await;
+            save_disk(&host, Path::new(&dir));
+        });
+    }
+    catga_testkit::run(2, async |host| {
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/backup-directories");
+        load_disk(&host, &golden).await;
+        load_dir(&host, &golden, "backups").await;
+        let node = start_on(&host).await;
+        node.people().erase(&1_u64, "a letter").await.expect("erased");
+        node.shutdown().await;
+        let host: Arc<dyn catga_host::Host> = host;
+        let restored = restore_on(&host, "/backups", Which::Latest, "/new", "node1").await;
+        assert_eq!(restored.expect("restored").erased_people, ["1"]);
+    });
+}
+
 #[tokio::test]
 async fn an_erasure_between_a_restore_and_its_start_is_repeated() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;
@@ -395,7 +429,7 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
         node.shutdown().await;
         cluster.power_cycle(0).await;
 
-        let host: std::sync::Arc<dyn catga_host::Host> = cluster.host(0).clone();
+        let host: Arc<dyn catga_host::Host> = cluster.host(0).clone();
         let owner = catga_tape::DataDir::owner(&*host.files(), Path::new("/data"));
         let (application, name) = owner.expect("readable").expect("an owner");
         let options = catga_tape::Options::new(application, name).with_data_dir(Path::new("/data"));
@@ -432,7 +466,7 @@ fn the_backup_of_a_node_without_root_keys_lists_the_erased_people() {
         cluster.power_cycle(0).await;
 
         cluster.start(0, Catga::builder()).await.backup("/backups").await.expect("a backup");
-        let host: std::sync::Arc<dyn catga_host::Host> = cluster.host(0).clone();
+        let host: Arc<dyn catga_host::Host> = cluster.host(0).clone();
         let restored = restore_on(&host, "/backups", first, "/new", "node1").await;
         assert_eq!(restored.expect("restored").erased_people, ["17"]);
     });

@@ -9,6 +9,7 @@ use catga::errors::StartError;
 use catga::tools::check_shards;
 use catga::{DataDir, Unique};
 use catga_testkit::VirtualHost;
+use catga_tests::{load_disk, save_disk};
 
 use super::bank::{MemoryCalls, Shards, assert_refused, run};
 use super::placement::{Counter, Deed, Invoice, act, four, keyed, shard};
@@ -66,33 +67,39 @@ fn an_appended_shard_takes_no_stored_key() {
     });
 }
 
+/// Lets executable 1 store `keys` streams on the first of two shards.
+async fn store(host: &Arc<VirtualHost>, keys: usize) {
+    host.set_build_id(1);
+    let calls = MemoryCalls::new();
+    let node = start_over(&calls, host, shards(2, "")).await.expect("it starts");
+    let witness = shard(&calls, &shards(2, ""), 1).host(host.clone());
+    let _witness = Box::pin(witness.start()).await.expect("it starts");
+    for number in 0..keys {
+        let key = format!("key-{number:04}");
+        act(&node, &key, Deed::Count(key.clone())).await.expect("counted");
+    }
+    node.shutdown().await;
+}
+
+/// How often a start of that shard calls its placement function.
+async fn checked_by_start(host: &Arc<VirtualHost>) -> usize {
+    let checked = Arc::new(AtomicUsize::new(0));
+    let counted = checked.clone();
+    let list = Shards::placed("club", ["first", "second"], move |_key| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        Some(0)
+    });
+    let list = keyed(list).streams::<Counter>().index(EMAILS, Sharded::ByKey);
+    start(host, list).await.expect("all stored keys stay").shutdown().await;
+    checked.load(Ordering::Relaxed)
+}
+
 #[test]
 fn a_new_executable_checks_all_stored_keys_and_a_restart_does_not() {
     const KEYS: usize = 2500;
     run(1, async |host| {
-        host.set_build_id(1);
-        let calls = MemoryCalls::new();
-        let node = start_over(&calls, &host, shards(2, "")).await.expect("it starts");
-        let witness = shard(&calls, &shards(2, ""), 1).host(host.clone());
-        let _witness = Box::pin(witness.start()).await.expect("it starts");
-        for number in 0..KEYS {
-            let key = format!("key-{number:04}");
-            act(&node, &key, Deed::Count(key.clone())).await.expect("counted");
-        }
-        node.shutdown().await;
-
-        let checked_by_start = async || {
-            let checked = Arc::new(AtomicUsize::new(0));
-            let counted = checked.clone();
-            let list = Shards::placed("club", ["first", "second"], move |_key| {
-                counted.fetch_add(1, Ordering::Relaxed);
-                Some(0)
-            });
-            let list = keyed(list).streams::<Counter>().index(EMAILS, Sharded::ByKey);
-            start(&host, list).await.expect("all stored keys stay").shutdown().await;
-            checked.load(Ordering::Relaxed)
-        };
-        assert!(checked_by_start().await < KEYS);
+        store(&host, KEYS).await;
+        assert!(checked_by_start(&host).await < KEYS);
 
         host.set_build_id(2);
         for _attempt in 0..2 {
@@ -100,8 +107,28 @@ fn a_new_executable_checks_all_stored_keys_and_a_restart_does_not() {
         }
 
         host.set_build_id(3);
-        assert!(checked_by_start().await >= KEYS);
-        assert!(checked_by_start().await < KEYS);
+        assert!(checked_by_start(&host).await >= KEYS);
+        assert!(checked_by_start(&host).await < KEYS);
+    });
+}
+
+/// `GOLDEN_CHECKED_PLACEMENT=DIR` writes the directory.
+#[test]
+fn a_stored_check_of_all_keys_counts_only_for_its_executable() {
+    if let Some(dir) = std::env::var_os("GOLDEN_CHECKED_PLACEMENT") {
+        run(1, async |host| {
+            // A few more than a restart checks.
+            store(&host, 1050).await;
+            save_disk(&host, Path::new(&dir));
+        });
+    }
+    run(2, async |host| {
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/checked-placement");
+        load_disk(&host, &golden).await;
+        host.set_build_id(1);
+        let by_restart = checked_by_start(&host).await;
+        host.set_build_id(2);
+        assert!(by_restart < checked_by_start(&host).await);
     });
 }
 

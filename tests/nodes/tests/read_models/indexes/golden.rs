@@ -114,6 +114,7 @@ fn data_of_an_earlier_release_gives_the_same_lists() {
 fn the_stored_files_are_continued_without_a_rebuild() {
     assert!(check(&stored("indexes-by-creation")));
     assert!(check(&stored("indexes-with-signatures")));
+    assert!(check(&stored("indexes-with-encrypted-cursor")));
 }
 
 #[test]
