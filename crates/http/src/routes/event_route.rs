@@ -166,16 +166,11 @@ impl EventRoute {
         let events = if is_local { events.local() } else { events };
         let route = Arc::clone(self);
         let reader = AdmittedRequest { route, stream, request, admitted, context, level, trace };
-        let is_reset = is_reset || (is_stream && lacks_events(&events, after).await);
-        let events = match after {
-            Some(after) if !(is_reset && is_stream) => events.after(after),
-            _ => events,
-        };
         let precondition = preconditions::check_read(&reader.request.headers, None);
         let response = if is_stream {
-            reader.live(events, is_reset, last.is_some()).await
+            reader.live(events, after, is_reset, last.is_some()).await
         } else {
-            reader.page(events, limit).await
+            reader.page(resumed(events, after), limit).await
         }?;
         precondition.map(|()| slot.send(response)).map_err(|failed| failed.problem(trace))
     }
@@ -185,6 +180,13 @@ impl EventRoute {
         let path = path.map_err(|_| Invalid::malformed("the path is not UTF-8"))?;
         let values: Vec<_> = path.iter().map(|(_, text)| text).collect();
         Ok(StreamName::new(self.writers.category, &self.key.key(&values)?))
+    }
+}
+
+fn resumed(events: Events, after: Option<HistoryCursor>) -> Events {
+    match after {
+        Some(after) => events.after(after),
+        None => events,
     }
 }
 
@@ -293,10 +295,12 @@ impl AdmittedRequest {
         Ok(response)
     }
 
-    async fn live(self, events: Events, is_reset: bool, has_id: bool) -> Result<Response, Problem> {
+    async fn live(self, events: Events, after: Option<HistoryCursor>, is_reset: bool, has_id: bool) -> Result<Response, Problem> {
         self.check(None).await?;
         let open = self.route.streams.open(&self.route.guard, &self.admitted, &self.request);
         let open = open.map_err(|error| error.problem(self.trace))?;
+        let is_reset = is_reset || lacks_events(&events, after).await;
+        let events = if is_reset { events } else { resumed(events, after) };
         let mut first = if is_reset { sse::RESET } else { "" }.to_owned();
         // The client of a quiet stream would have no id, and look like a new one when it connects again.
         if (is_reset || !has_id)

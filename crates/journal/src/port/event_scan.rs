@@ -12,6 +12,9 @@ pub struct EventScan {
     pub after_version: u64,
     /// The names of the events to read.
     pub filter: Filter,
+    /// True to get also the [forgotten](crate::KeptFrom) events that no compaction has removed yet. Only for a scan of
+    /// all streams, oldest first.
+    pub includes_forgotten: bool,
     /// True to read the newest events first.
     pub is_back: bool,
     /// The next effect to read is the one after this offset, or backwards the one before it.

@@ -362,6 +362,12 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
+    /// The offset of the effect that requested the latest compaction within `(after, upto]`; zero if this node has
+    /// compacted nothing there. That compaction has removed no event that was forgotten later. Reads no effect.
+    fn compacted_at(&self, _range: (Offset, Offset)) -> Offset {
+        Offset::ZERO
+    }
+
     /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment.
     ///
     /// The caller commits the records of the result. Each node then rewrites the segment without its forgotten events,

@@ -222,6 +222,10 @@ impl<L: Log> Journal for Replica<L> {
         match scan.stream.clone() {
             Some(stream) => stream_pages::scan(&self.shared, stream, scan, limit),
             None if is_within => Box::pin(ready(reads::part(&self.shared, scan, limit))),
+            None if scan.includes_forgotten => {
+                let page = reads::stored_page(&self.shared, scan.at, &scan.filter, limit);
+                Box::pin(ready(page.map(|page| scan.pass(page, None))))
+            }
             None => crate::port::default_reads::scan::<dyn Journal>(self, scan, limit),
         }
     }
@@ -260,6 +264,18 @@ impl<L: Log> Journal for Replica<L> {
         wants: &'a (dyn Fn(&RecordedEvent) -> bool + Sync),
     ) -> BoxFuture<'a, Result<bool, Fault>> {
         forgotten::any(&self.shared, after, upto.min(self.forgotten_upto()), wants)
+    }
+
+    fn compacted_at(&self, (mut after, upto): (Offset, Offset)) -> Offset {
+        let Ok(archive) = self.shared.archive() else { return Offset::ZERO };
+        let mut generation = 0;
+        while after < upto
+            && let Some(sealed) = archive.sealed_with(after.0 + 1)
+        {
+            generation = sealed.generation.max(generation);
+            after = Offset(sealed.last);
+        }
+        Offset(generation)
     }
 
     fn plan_compaction(&self, after: Offset) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {

@@ -58,7 +58,9 @@ pub(super) fn part(
     if scan.is_back {
         events.reverse();
     }
-    Ok(scan.pass(without_forgotten(shared, Page { events, upto })?, rest))
+    let page = Page { events, upto };
+    let page = if scan.includes_forgotten { page } else { without_forgotten(shared, page)? };
+    Ok(scan.pass(page, rest))
 }
 
 /// Reads the effect at `offset` from memory, or from disk if a checkpoint has it.

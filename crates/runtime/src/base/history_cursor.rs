@@ -28,8 +28,8 @@ pub struct HistoryCursor {
     position: Position,
     /// The index of the event within the effect. `None` if the cursor stands for the whole effect.
     index: Option<u32>,
-    /// The events up to this offset may have been forgotten before the read began at the start of the history. Zero
-    /// once the cursor has passed them.
+    /// The applied offset when the read began at the start of the history. Zero once the cursor has passed all that
+    /// was forgotten by then.
     excused_upto: Offset,
 }
 
@@ -69,7 +69,7 @@ impl HistoryCursor {
         Self::new(Position { offset, ..self.position }, index)
     }
 
-    /// The same place, whose reader does not expect the forgotten events up to `offset`.
+    /// The same place, whose reader does not expect the events that were forgotten by the effect at `offset` or earlier.
     pub(crate) fn excusing(self, offset: Offset) -> Self {
         let excused_upto = if offset > self.offset_after() { offset } else { Offset::ZERO };
         Self { excused_upto, ..self }
@@ -77,11 +77,6 @@ impl HistoryCursor {
 
     pub(crate) fn excused_upto(self) -> Offset {
         self.excused_upto
-    }
-
-    /// A forward reader misses something if an event of the effects after the returned offset is forgotten.
-    pub(crate) fn expects_all_after(self) -> Offset {
-        self.offset_after().max(self.excused_upto)
     }
 
     /// To read the events after this cursor, read the effects after the returned offset.

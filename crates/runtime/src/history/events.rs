@@ -31,6 +31,7 @@ use catga_vocabulary::{
     StreamName, Tag, Timestamp, TxLink,
 };
 
+use self::gaps::GapCheck;
 pub use self::live::LiveEvents;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
 pub(crate) use self::past_state::{fold_one, fold_upto};
@@ -218,7 +219,11 @@ impl Events {
 
     /// Passes over forgotten events. Otherwise a forward read fails with `forgotten` if selected events after its
     /// cursor may be among them. A read from the start gets what was kept when it began, and fails only if retention
-    /// overtakes it.
+    /// overtakes it. The steps of a saga count only for a read of its stream.
+    ///
+    /// A compaction removes the names of events. So a read across streams that passes one fails for any stream of its
+    /// tenant and of its types' aggregates that was forgotten up to a place after the cursor. If these aggregates have
+    /// over a thousand such streams, in all tenants together, it assumes that there is one.
     pub fn even_if_incomplete(mut self) -> Self {
         self.is_read_incomplete = true;
         self
@@ -316,35 +321,52 @@ impl Events {
         tenants.admit(stream, reader.tenant.as_deref()).await.map(drop)
     }
 
-    /// True if `event` matches the selection, and lies between the cursor `after` and the selection's `before` cursor.
-    fn selects(&self, event: &RecordedEvent, after: Option<HistoryCursor>) -> bool {
-        after.is_none_or(|after| after.is_before(&event.meta))
+    /// True if `event` matches the selection, and lies between its cursors.
+    fn selects(&self, event: &RecordedEvent) -> bool {
+        self.after.is_none_or(|after| after.is_before(&event.meta))
             && self.before.is_none_or(|before| before.is_after(&event.meta))
             && self.selection.matches(event)
     }
 
     /// Implements [`Events::page`].
     async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
-        let mut page = self.fill_page(limit).await?;
-        if !self.is_back && !self.is_read_incomplete {
-            gaps::check(self, &mut page).await?;
-        }
-        self.node.commands().releases.catalog.mark_unread(&mut page.events).await?;
-        Ok(page)
-    }
-
-    async fn fill_page(&self, limit: usize) -> Result<EventPage, Fault> {
-        let node = self.context();
-        let tenants = &self.node.commands().streams.tenants;
         if self.selection.stream.is_none() {
-            tenants.admit_listing(&self.scope)?;
+            self.node.commands().streams.tenants.admit_listing(&self.scope)?;
         }
         let limit = limit.clamp(1, PAGE_EVENTS);
         if self.link.is_guarding() {
             self.link.scope(Box::pin(self.guard())).await?;
         }
 
+        let mut page = match self.fill_page(limit).await {
+            // Retention has overtaken a first page. The reader has nothing yet, so it can begin again.
+            Err(fault) if fault.code() == FaultCode::Forgotten && self.after.is_none() => {
+                Box::pin(self.fill_page(limit)).await?
+            }
+            page => page?,
+        };
+        self.node.commands().releases.catalog.mark_unread(&mut page.events).await?;
+        Ok(page)
+    }
+
+    async fn fill_page(&self, limit: usize) -> Result<EventPage, Fault> {
         let range = self.current_range().await?;
+        let gaps = GapCheck::begin(self);
+        let mut page = self.scan_page(range, limit, gaps.as_ref()).await?;
+        if let Some(gaps) = &gaps {
+            gaps.finish(&mut page).await?;
+        }
+        Ok(page)
+    }
+
+    async fn scan_page(
+        &self,
+        range: OffsetRange,
+        limit: usize,
+        gaps: Option<&GapCheck<'_>>,
+    ) -> Result<EventPage, Fault> {
+        let node = self.context();
+        let tenants = &self.node.commands().streams.tenants;
         let started_at = node.host.now();
         let mut untagged = Vec::new();
         if !self.selection.tags.is_empty() {
@@ -355,6 +377,7 @@ impl Events {
         }
 
         let mut scan = self.begin_scan(range);
+        scan.includes_forgotten = gaps.is_some() && scan.stream.is_none();
         let mut next = self.start_cursor().unwrap_or_else(|| node.position(scan.at).into());
         let mut search = self.selection.search();
         if !untagged.is_empty() {
@@ -380,8 +403,14 @@ impl Events {
             }
             uses_summaries |= search.since.is_some();
             next = next.moved_to(&scan);
+            scanned.retain(|event| self.selects(event));
+            if let Some(gaps) = gaps
+                && scan.includes_forgotten
+            {
+                scanned = gaps.keep(scanned).await?;
+            }
 
-            for event in scanned.into_iter().filter(|event| self.selects(event, self.after)) {
+            for event in scanned {
                 match tenants.admit_event(&event.meta, &self.scope).await {
                     Ok(()) => {}
                     // The event belongs to another tenant. A read across streams skips it, while a read of that one

@@ -68,6 +68,80 @@ fn pages_from_the_start_fail_only_if_retention_overtakes_them() {
     });
 }
 
+/// A node that forgets the steps of sagas sooner than the events of purses, and compacts both.
+async fn with_short_sagas(host: &std::sync::Arc<catga_testkit::VirtualHost>) -> Node {
+    let function = function!(|saga, _, _| {
+        saga.sleep(SECOND).await;
+        ok("")
+    });
+    let mut app = TestApp::start_with(host, function, with_ledger).await;
+    app.power_cut().await;
+    let mut limits = compacting_often();
+    limits.ended_sagas = 5 * SECOND;
+    limits.forget_interval = SECOND;
+    app.builder().limits(limits).data_dir(small_segments()).start().await.expect("it starts")
+}
+
+#[test]
+fn a_later_event_that_was_forgotten_earlier_excuses_no_gap() {
+    run(1, async |host| {
+        let node = with_short_sagas(&host).await;
+        change(&node, 1, &[Create, Fill(2), End]).await.expect("ended");
+        node.send(Flow { number: 0 }).key("k").deadline(MINUTE).await.expect("answered");
+        host.sleep(15 * SECOND).await;
+        let first = node.events().page(1).await.expect("a page");
+        let rest = node.events().resume(first.next);
+        rest.page(99).await.expect("the purse is whole");
+
+        host.sleep(MINUTE).await;
+        assert_eq!(rest.page(99).await.expect_err("overtaken").code(), FaultCode::Forgotten);
+    });
+}
+
+#[test]
+fn compacted_events_fail_a_reader_by_name_unless_they_are_steps_of_sagas() {
+    run(1, async |host| {
+        let node = with_short_sagas(&host).await;
+        change(&node, 2, &[Create]).await.expect("created");
+        let late = node.events().named("purse.filled").after(node.position());
+        for number in 0..40 {
+            let flow = node.send(Flow { number: 0 }).key(format!("k{number}"));
+            flow.deadline(MINUTE).await.expect("answered");
+        }
+        change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(5 * MINUTE).await;
+        assert!(has_compacted_segment(&host));
+        assert_eq!(late.page(999).await.expect("it lacks nothing").events.len(), 200);
+
+        change(&node, 1, &[Create, Fill(100), Fill(100), Fill(100), End]).await.expect("ended");
+        change(&node, 2, &[Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(5 * MINUTE).await;
+        assert_eq!(late.page(999).await.expect_err("a gap").code(), FaultCode::Forgotten);
+        let kept = node.events().named("purse.filled").page(999).await.expect("what is kept");
+        assert_eq!(kept.events.len(), 400);
+    });
+}
+
+#[test]
+fn a_reader_does_not_miss_the_forgotten_events_of_another_tenant() {
+    run(1, async |host| {
+        let function = function!(|_, _, _| ok(""));
+        let app =
+            TestApp::start_with(&host, function, |builder| with_ledger(builder).separate_tenants())
+                .await;
+        let node = app.node();
+        node.send(Change(1, Create)).tenant("north").await.expect("created");
+        let late = node.events().after(node.position());
+        for op in [Fill(2), End] {
+            node.send(Change(1, op)).tenant("north").await.expect("changed");
+        }
+        app.pass(3 * MINUTE).await;
+        late.clone().of_tenant("south").page(9).await.expect("it lacks nothing");
+        let fault = late.of_tenant("north").page(9).await.expect_err("a gap");
+        assert_eq!(fault.code(), FaultCode::Forgotten);
+    });
+}
+
 #[test]
 fn a_route_of_events_tells_a_client_that_has_missed_some() {
     run(1, async |host| {
