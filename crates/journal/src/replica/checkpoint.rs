@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::disk::ReplicaDisk;
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;
-use super::{faults, summarizer};
+use super::{faults, index_repair, summarizer};
 use crate::observed;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
 use crate::storage::heads::{Memtable, is_expired_key};
@@ -151,7 +151,6 @@ async fn try_write(
         summarizer::add_written(disk, history).await;
     }
     let count = layers.len();
-    let index = new.index.clone();
     let replaced = shared.write().map(|mut state| {
         let state = &mut *state;
         let former = state.frozen.drain(..count.min(state.frozen.len())).collect::<Vec<_>>();
@@ -160,14 +159,35 @@ async fn try_write(
     })?;
     // Dropped outside of the lock, since freeing them is slow.
     drop((replaced, layers, durable, engine));
-    let data = manifest.encode();
-    disk.checkpoint_finished(manifest);
-    // This takes longest, and the next layer fills meanwhile. So it comes after the frozen ones are freed.
-    let time_ms = pending.engine.time_ms();
-    index.continue_merge(&|key, value| is_expired_key(key, value, time_ms)).await;
+    disk.checkpoint_finished(manifest.clone());
+    // This takes longest, and the next layer fills meanwhile. So it comes after the frozen ones are freed. A stop would
+    // throw an incomplete merge away.
+    if disk.check_open().is_ok()
+        && let Err(fault) = continue_merge(shared, disk, pending.engine.time_ms()).await
+    {
+        tracing::warn!(node = %shared.node, %fault, "compaction of the index failed; retrying later");
+    }
+    let data = disk.newest().unwrap_or(manifest).encode();
     drop(guard);
     disk.staging.clear_unless_newer(pending.index).await;
     Ok(Some(data))
+}
+
+/// Advances the large merge of the index. A complete output enters the newest checkpoint at once, since a quiet node
+/// may not write another.
+async fn continue_merge(
+    shared: &ReplicaShared,
+    disk: &ReplicaDisk,
+    time_ms: u64,
+) -> Result<(), Fault> {
+    let durable = shared.durable()?;
+    let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);
+    let merged = durable.index.continue_merge(&is_expired).await.map_err(storage_fault)?;
+    let Some(index) = merged else { return Ok(()) };
+    let merged = DurableState::new(durable.archive, index);
+    index_repair::replace_index(shared, disk, &merged).await?;
+    disk.checkpoints.remove_others(&merged);
+    Ok(())
 }
 
 async fn write_layers(

@@ -119,16 +119,27 @@ async fn rebuild(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<(), Fault
     // Otherwise records are missing.
     disk.check_open()?;
     let rebuilt = DurableState::new(current.archive, index);
-    disk.checkpoints.replace_tables(&rebuilt).await.map_err(storage_fault)?;
-    {
-        let mut state = shared.write()?;
-        state.engine.state_mut().replace_frozen(0, rebuilt.index.clone());
-        state.durable = Some(rebuilt.clone());
-    }
-    disk.index_rebuilt(&rebuilt.index);
+    replace_index(shared, disk, &rebuilt).await?;
     drop(pins);
     disk.checkpoints.remove_others(&rebuilt);
     tracing::info!(node = %shared.node, "rebuilt the index from the history");
+    Ok(())
+}
+
+/// Makes the index of `new` that of the replica and of its newest checkpoint. It must have the same contents as theirs,
+/// and the caller must hold the lock of the checkpoints.
+pub(super) async fn replace_index(
+    shared: &ReplicaShared,
+    disk: &ReplicaDisk,
+    new: &DurableState,
+) -> Result<(), Fault> {
+    disk.checkpoints.replace_tables(new).await.map_err(storage_fault)?;
+    {
+        let mut state = shared.write()?;
+        state.engine.state_mut().replace_frozen(0, new.index.clone());
+        state.durable = Some(new.clone());
+    }
+    disk.index_rebuilt(&new.index);
     Ok(())
 }
 

@@ -205,9 +205,14 @@ impl Index {
         Ok(Self { dir: Arc::clone(&self.dir), tables: Arc::new(tables) })
     }
 
-    /// Does the work that [`with_changes_expiring`](Self::with_changes_expiring) has left. Its tables stay the same.
-    pub(crate) async fn continue_merge(&self, is_expired: IsExpired<'_>) {
-        compaction::continue_merge(&self.dir, &self.tables, is_expired).await;
+    /// Does the work that [`with_changes_expiring`](Self::with_changes_expiring) has left. If that completes the merge,
+    /// returns the index with its output, which has the same contents.
+    pub(crate) async fn continue_merge(
+        &self,
+        is_expired: IsExpired<'_>,
+    ) -> Result<Option<Self>, SegmentError> {
+        let tables = compaction::continue_merge(&self.dir, &self.tables, is_expired).await?;
+        Ok(tables.map(|tables| Self { dir: Arc::clone(&self.dir), tables: Arc::new(tables) }))
     }
 
     /// The names of its tables, newest first.

@@ -73,30 +73,32 @@ pub(super) async fn add_table(
     Ok(tables)
 }
 
-/// Spends the budget that the last change has left for the large merge. The next change puts a complete output in the
-/// place of its inputs, so `tables` stay valid. After an error the merge starts over.
+/// Spends the budget that the last change has left for the large merge. If that completes it, returns the tables with
+/// the output in the place of its inputs. After an error the merge starts over.
 pub(super) async fn continue_merge(
     dir: &TableDir,
     tables: &[Arc<Table>],
     is_expired: IsExpired<'_>,
-) {
-    let Some(mut merge) = dir.take_merge() else { return };
-    if let Some(group) = find_inputs(tables, &merge.inputs) {
-        let bytes = std::mem::take(&mut merge.deferred_bytes);
-        let advanced = merge.advance(&tables[group.end..], bytes, is_expired).await;
-        match advanced {
-            Ok(is_done) => merge.is_done = is_done,
-            Err(error) => {
-                merge.output.discard(dir);
-                dir.set_merge(None);
-                if !dir.report(tables, &error) {
-                    tracing::warn!(%error, "compaction of the index failed; retrying later");
-                }
-                return;
-            }
-        }
+) -> Result<Option<Vec<Arc<Table>>>, SegmentError> {
+    let Some(mut merge) = dir.take_merge() else { return Ok(None) };
+    let Some(group) = find_inputs(tables, &merge.inputs) else {
+        dir.set_merge(Some(merge));
+        return Ok(None);
+    };
+    let bytes = std::mem::take(&mut merge.deferred_bytes);
+    let mut tables = tables.to_vec();
+    let advanced = run(dir, merge, (&mut tables, group), bytes, is_expired).await;
+    let paused = advanced.inspect_err(|error| {
+        dir.set_merge(None);
+        dir.report(&tables, error);
+    })?;
+    let is_done = paused.is_none();
+    dir.set_merge(paused);
+    if !is_done {
+        return Ok(None);
     }
-    dir.set_merge(Some(merge));
+    dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
+    Ok(Some(tables))
 }
 
 /// Writes a change as a table; none if it is empty.
@@ -138,12 +140,6 @@ async fn merge(
             stale.output.discard(dir);
         }
         let busy = paused.as_ref().and_then(|merge| find_inputs(tables, &merge.inputs));
-        if let Some(group) = busy.clone()
-            && let Some(done) = paused.take_if(|merge| merge.is_done)
-        {
-            tables.splice(group, done.output.finish(dir).await?);
-            continue;
-        }
         let paid = searched::paid_group(tables.iter());
         let paid = paid.filter(|group| tiers::is_free(group, busy.as_ref()));
         let due = tiers::next_group(tables, dir.options.tier_bytes, busy.as_ref());

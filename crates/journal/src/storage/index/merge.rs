@@ -18,8 +18,6 @@ pub(super) struct Merge {
     pub(super) output: TableBuilder,
     /// The budget that the last change has left for [later](super::compaction::continue_merge).
     pub(super) deferred_bytes: u64,
-    /// True if the output has all changes, and only waits to replace the inputs.
-    pub(super) is_done: bool,
 }
 
 /// The read position in a table.
@@ -40,7 +38,7 @@ impl Merge {
         let cursors = inputs.iter().map(TableCursor::open).collect::<Result<Vec<_>, _>>()?;
         let keys = inputs.iter().map(|table| table.footer.count).sum();
         let output = TableBuilder::create(dir, keys)?;
-        Ok(Self { inputs: inputs.to_vec(), cursors, output, deferred_bytes: 0, is_done: false })
+        Ok(Self { inputs: inputs.to_vec(), cursors, output, deferred_bytes: 0 })
     }
 
     /// Merges about `bytes` more bytes; true at the end. The output is durable on return.

@@ -131,25 +131,26 @@ async fn index_equals_a_map_across_merges_and_restarts() {
 }
 
 #[tokio::test]
-async fn a_large_merge_advances_between_changes_and_ends_with_the_next() {
+async fn a_large_merge_advances_and_ends_between_changes() {
     const KEYS: usize = 3000;
     let fixture = Fixture::new();
     let mut random = Random::new(1);
     let mut index = fixture.empty();
     let mut model = Model::new();
-    let mut has_waited = false;
+    let mut has_ended = false;
     for _ in 0..60 {
         let batch = batch(&mut random, KEYS, 200);
         model.extend(batch.clone());
         let changed = index.with_changes_expiring(batch.into_iter().collect(), &|_, _| false).await;
         index = changed.expect("changed");
         index.remove_others(&index.tables()).expect("removed");
-        index.continue_merge(&|_, _| false).await;
-        let paused = index.dir.take_merge();
-        has_waited |= paused.as_ref().is_some_and(|merge| merge.is_done);
-        index.dir.set_merge(paused);
+        if let Some(merged) = index.continue_merge(&|_, _| false).await.expect("merged") {
+            assert!(merged.tables.len() < index.tables.len());
+            index = merged;
+            has_ended = true;
+        }
     }
-    assert!(has_waited && index.tables.len() < 30, "{} tables", index.tables.len());
+    assert!(has_ended && index.tables.len() < 30, "{} tables", index.tables.len());
     check(&fixture.reopen(&index).expect("opens"), &model, KEYS);
     assert_eq!(fixture.errors(&index), Vec::<String>::new());
 }
