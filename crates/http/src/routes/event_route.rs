@@ -295,7 +295,13 @@ impl AdmittedRequest {
         Ok(response)
     }
 
-    async fn live(self, events: Events, after: Option<HistoryCursor>, is_reset: bool, has_id: bool) -> Result<Response, Problem> {
+    async fn live(
+        self,
+        events: Events,
+        after: Option<HistoryCursor>,
+        is_reset: bool,
+        has_id: bool,
+    ) -> Result<Response, Problem> {
         self.check(None).await?;
         let open = self.route.streams.open(&self.route.guard, &self.admitted, &self.request);
         let open = open.map_err(|error| error.problem(self.trace))?;

@@ -31,8 +31,11 @@ impl<'a> OlderTables<'a> {
     pub(super) fn may_have_value(&mut self, key: &[u8]) -> bool {
         let hash = bloom_filter::hash(key);
         for (table, last) in self.tables.iter().zip(&mut self.blocks) {
-            let Some(number) = table.block_for(key, hash) else { continue };
-            if last.as_ref().is_none_or(|(read, _)| *read != number) {
+            let held = last.as_ref().map(|(number, _)| *number);
+            let Some(number) = table.block_for(key, hash, |number| held == Some(number)) else {
+                continue;
+            };
+            if held != Some(number) {
                 let read = table.block(number).map_err(|error| self.failure = Some(error));
                 *last = read.ok().map(|bytes| (number, bytes));
             }

@@ -101,13 +101,28 @@ impl Table {
     }
 
     /// The only block that may have `key`, whose hash for the filter is `hash`; none if the table lacks that key.
-    pub(super) fn block_for(&self, key: &[u8], hash: u64) -> Option<usize> {
-        if self.filter.may_contain(hash, &self.reader) { self.footer.block_with(key) } else { None }
+    ///
+    /// A filter in the file is not read for a block that `is_in_memory`, since that block tells sooner.
+    pub(super) fn block_for(
+        &self,
+        key: &[u8],
+        hash: u64,
+        is_in_memory: impl FnOnce(usize) -> bool,
+    ) -> Option<usize> {
+        let passes_filter = || self.filter.may_contain(hash, &self.reader);
+        match self.filter {
+            StoredFilter::InMemory(_) if !passes_filter() => None,
+            StoredFilter::InMemory(_) => self.footer.block_with(key),
+            StoredFilter::InFile { .. } => {
+                let number = self.footer.block_with(key)?;
+                (is_in_memory(number) || passes_filter()).then_some(number)
+            }
+        }
     }
 
     /// Looks up `key`: not in this table, deleted, or its value.
     pub(super) fn get(&self, key: &[u8], hash: u64) -> Result<Option<Option<Bytes>>, SegmentError> {
-        let Some(number) = self.block_for(key, hash) else { return Ok(None) };
+        let Some(number) = self.block_for(key, hash, |_| false) else { return Ok(None) };
         let block = self.block(number)?;
         let found = block::find(&block, key).map_err(|()| self.invalid(number))?;
         // Copied, so that a small value does not keep its whole block in memory.

@@ -97,6 +97,15 @@ impl StoreCache {
         Self { shared, store }
     }
 
+    fn id(&self, table: &Table, number: usize) -> BlockId {
+        [self.store, table.name.0, number as u64]
+    }
+
+    /// True if the block `number` of `table` is in the cache.
+    pub(super) fn has(&self, table: &Table, number: usize) -> bool {
+        self.shared.blocks.contains_key(&self.id(table, number))
+    }
+
     /// The block `number` of `table`, from the cache or else from the file.
     pub(super) fn block(
         &self,
@@ -104,7 +113,7 @@ impl StoreCache {
         number: usize,
         purpose: Purpose,
     ) -> Result<Arc<IndexedBlock>, SegmentError> {
-        let id = [self.store, table.name.0, number as u64];
+        let id = self.id(table, number);
         if let Some(block) = self.shared.blocks.get(&id) {
             return Ok(block);
         }

@@ -93,10 +93,12 @@ impl Layer {
     pub(super) fn get(&self, key: &[u8], hash: u64) -> Result<Option<Option<Bytes>>, SegmentError> {
         match self {
             Self::Run(run) => Ok(run.get(key)),
-            Self::Table(table, cache) => match table.block_for(key, hash) {
-                Some(number) => Ok(cache.block(table, number, Purpose::Lookup)?.get(key)),
-                None => Ok(None),
-            },
+            Self::Table(table, cache) => {
+                match table.block_for(key, hash, |number| cache.has(table, number)) {
+                    Some(number) => Ok(cache.block(table, number, Purpose::Lookup)?.get(key)),
+                    None => Ok(None),
+                }
+            }
         }
     }
 

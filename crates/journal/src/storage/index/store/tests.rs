@@ -417,7 +417,9 @@ async fn the_filter_of_a_large_table_stays_in_its_file() {
         assert!(matches!(table.filter, StoredFilter::InFile { .. }));
         for number in 0..4000_u64 {
             let key = number.to_be_bytes();
-            assert_eq!(table.block_for(&key, hash(&key)).is_some(), number < 2000, "{number}");
+            let block = table.block_for(&key, hash(&key), |_| false);
+            assert_eq!(block.is_some(), number < 2000, "{number}");
+            assert_eq!(table.block_for(&key, hash(&key), |_| true), table.footer.block_with(&key));
         }
     }
 }
