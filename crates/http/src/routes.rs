@@ -239,6 +239,8 @@ impl Routes {
     /// name of its application. It must have the grant `catga:application`, and no tenant. The [`rate`](Self::rate)
     /// does not apply.
     ///
+    /// Never give that grant to a user, who could then act as any caller.
+    ///
     /// Your layers run for these calls. A body must not be compressed, and a response may have 64 MiB.
     ///
     /// ```
@@ -544,7 +546,8 @@ impl Routes {
     /// - has the field in a nested type, hidden from its schema, or in another spelling, such as `tenant_id` for `tenant`,
     /// - serves events, and its query lacks the field.
     ///
-    /// It does not cover the handlers of [`merge`](Self::merge) or the calls of [`exports`](Self::exports).
+    /// It does not cover the handlers of [`merge`](Self::merge) or the calls of [`exports`](Self::exports). Nor does
+    /// it see a tenant under another name, such as `company`.
     ///
     /// ```
     /// # use catga_vocabulary::Query;

@@ -71,6 +71,8 @@ impl<F: Format> Saga<F> {
     ///
     /// A fault and a transient rejection are retried. Give the system an [`id`](Self::id) as its idempotency key.
     ///
+    /// A saga pauses if its recorded reply has a field that the release lacks, so keep a field until such sagas end.
+    ///
     /// ```
     /// # use catga::prelude::*;
     /// # async fn charge(payment: Uuid, cents: u64) -> Answer<String> { Ok(String::new()) }

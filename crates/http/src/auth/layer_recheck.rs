@@ -40,8 +40,8 @@ const WAIT: Duration = Duration::from_secs(5);
 /// An extension of the requests by which the server asks the [layers](crate::Routes::layer) whether an open stream may
 /// go on. They reach no handler, and no client can set it.
 ///
-/// A layer that counts requests can let them pass. A cookie that a layer rotates for them is the finding
-/// `cookie-lost`.
+/// A layer that counts requests can let them pass. No client gets their responses, so do not rotate a cookie for them:
+/// that is the finding `cookie-lost`.
 ///
 /// The server rechecks server-sent events, long polls, and the [`ended`](crate::Caller::ended) and
 /// [`is_valid`](crate::Caller::is_valid) of a WebSocket's caller. It does so before it sends a message, if the layers'

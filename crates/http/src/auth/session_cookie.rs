@@ -21,6 +21,7 @@ const HOST_PREFIX: &str = "__Host-";
 /// authenticates by it, and [`Route::clears_cookie`](crate::Route::clears_cookie) removes it.
 ///
 /// It has the attributes `HttpOnly`, `Secure`, `SameSite=Lax` and `Path=/`, and its name gets the prefix `__Host-`.
+/// So it needs HTTPS. Chrome, Firefox and curl also accept it from `http://localhost`, but Safari does not.
 ///
 /// ```
 /// use std::time::Duration;

@@ -52,7 +52,7 @@ const INITIAL_MEMBERSHIP: &str = "charter";
 /// subscribers/ the cursors of subscribers that run on every node
 /// ```
 ///
-/// Other files in it are ignored.
+/// The file `backup-directories` says where the program has made backups. Other files in it are ignored.
 #[derive(Clone, Debug)]
 pub struct DataDir {
     dir: PathBuf,

@@ -279,7 +279,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Derives `Saga::id` from `salt` in place of the journal's secret, for the sagas that this node begins
     /// (`journal.saga_id_salt`). Zero means no salt. An open saga keeps its ids.
     ///
-    /// Journals with the same salt have the same ids, and a caller may be able to compute them.
+    /// Journals with the same salt have the same ids, and a caller may be able to compute them. The journal does not
+    /// record the salt, so make a backup after a change: a restored saga that begins again could get other ids.
     #[must_use]
     pub fn saga_id_salt(mut self, salt: u64) -> Self {
         self.options.saga_id_salt = Some(salt);

@@ -78,7 +78,7 @@ findings! {
         ClockDiffers = "clock-differs" (), Problem, "The members do not confirm the clock of {node}";
         /// API keys or token keys are unreadable. The former ones work for an hour.
         CredentialsUnreadable = "credentials-unreadable" (), Problem, "{node} cannot read the keys for authentication";
-        /// Its [cursor](../guide/subscribers.md#paused-subscribers) cannot be written. After a restart, it may repeat
+        /// Its [cursor](../guide/subscribers.md#choosing-the-options) cannot be written. After a restart, it may repeat
         /// events.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Problem, "{node} cannot write the cursor of {subscriber}";
         /// The subscriber has [dead letters](background-work.md#dead-letters).
@@ -178,7 +178,7 @@ findings! {
         /// Its folds write [a table of another program](../guide/read-models.md#tables), so a rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
         /// The read model may be wrong, as after a dead letter was stored out of order. Its reads fail until you
-        /// [rebuild or accept it](../guide/read-models.md#rebuilding-a-read-model).
+        /// [rebuild or accept it](../guide/read-models.md#when-a-read-model-fails).
         ViewUnproven = "view-unproven" (projection, table), Problem, "A read model may be wrong on {node}";
     }
 }
