@@ -75,7 +75,7 @@ async fn stored_backups_keep_their_origins_and_decisions() -> Result<(), Box<dyn
     let written = temp.path().join("written");
     let backups = written.join("backups");
     for (dir, erased) in [(temp.path().join("other"), 2_u64), (written.join("replaced"), 1)] {
-        let data = catga::DataDir::new(dir).segment_bytes(4096);
+        let data = DataDir::new(dir).segment_bytes(4096);
         let builder = Catga::builder().personal_data(RootKeys::parse(OLD)?).name("node1");
         let builder = builder.service(|n| Customers { names: n.projection(), people: n.people() });
         let node = builder.data_dir(data).start().await?;
