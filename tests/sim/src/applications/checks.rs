@@ -59,10 +59,9 @@ async fn open_job(node: Node) -> Result<Option<String>, Fault> {
 
 async fn public_events(machine: &Machine) -> Option<Vec<RecordedEvent>> {
     let read = async |node: Node| {
-        let (mut events, mut all) = (
-            node.events().local().even_if_incomplete().of::<Paid>().of::<Filed>().of::<Moved>(),
-            Vec::new(),
-        );
+        let mut events =
+            node.events().local().even_if_incomplete().of::<Paid>().of::<Filed>().of::<Moved>();
+        let mut all = Vec::new();
         loop {
             let page = events.page(1_000).await.ok()?;
             all.extend(page.events);

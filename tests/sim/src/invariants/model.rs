@@ -85,7 +85,9 @@ pub(crate) fn check_refusals(
         let (Some(token), Response::Refused(refused)) = (request.token(), response) else {
             continue;
         };
-        let (span, mut model, mut is_right) = (&spans[&token], Model::default(), false);
+        let span = &spans[&token];
+        let mut model = Model::default();
+        let mut is_right = false;
         let mut last = Offset::ZERO;
         for entry in history.entries().take_while(|entry| entry.offset <= *span.end()) {
             // Only states between effects are visible.
