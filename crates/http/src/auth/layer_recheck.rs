@@ -123,10 +123,16 @@ impl LayerRecheck {
     /// Adds an admission to a request whose response may last: a stream, a long poll or a WebSocket.
     pub(crate) fn remember(self: Arc<Self>, request: Request) -> (Request, Option<Arc<Admission>>) {
         let headers = request.headers();
-        let may_last = request.method() == Method::GET
-            && (sse::is_expected(headers)
-                || headers.contains_key("prefer")
-                || headers.contains_key(UPGRADE));
+        let may_last = match *request.method() {
+            Method::GET => {
+                sse::is_expected(headers)
+                    || headers.contains_key("prefer")
+                    || headers.contains_key(UPGRADE)
+            }
+            // Opens a WebSocket over HTTP/2 (RFC 8441).
+            Method::CONNECT => true,
+            _ => false,
+        };
         if !may_last {
             return (request, None);
         }

@@ -43,7 +43,7 @@ async fn a_foreign_page_opens_a_websocket_as_the_user_only_if_cors_allows_its_co
         (Some(front_end.clone()), 403),
         (Some(front_end.allow_credentials(true)), 200),
     ] {
-        let socket = Router::new().route("/socket", axum_get("opened"));
+        let socket = Router::new().route("/socket", axum::routing::any("opened"));
         let mut routes = Routes::new("").callers(by_header).merge(socket);
         if let Some(cors) = cors {
             routes = routes.layer(cors);
@@ -59,8 +59,10 @@ async fn a_foreign_page_opens_a_websocket_as_the_user_only_if_cors_allows_its_co
         ] {
             let upgrade = ("upgrade", "websocket");
             let headers =
-                [ANN, upgrade, ("host", "shop.example"), ("origin", origin), (credential, "s=1")];
+                [upgrade, ANN, ("host", "shop.example"), ("origin", origin), (credential, "s=1")];
             assert_eq!(app.send("GET /socket", &headers, "").await.status, status, "{headers:?}");
+            let over_http2 = app.send("CONNECT /socket", &headers[1..], "").await;
+            assert_eq!(over_http2.status, status, "{headers:?}");
         }
     }
 }
