@@ -61,8 +61,6 @@ impl PartialEq for Inner {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FaultReason {
-    /// The operating system has refused to read or write a file of the journal.
-    Io,
     /// A guard or the node itself is at one of its limits, so the call must wait for its turn.
     Queued,
     /// The handler of another application is still running.
@@ -233,6 +231,8 @@ codes! {
     Internal = "internal", Internal, NotExecuted;
     /// The key of the message, or of a stream that its handler uses, belongs to another shard or to none.
     WrongShard = "wrong-shard", Mismatch, NotExecuted;
+    /// The operating system has refused to read or write a file of the journal.
+    StorageFailed = "storage-failed", Internal, NotExecuted;
 }
 
 impl Fault {

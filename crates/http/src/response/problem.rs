@@ -182,7 +182,11 @@ impl Problem {
         let fields = fault.fields().iter();
         problem.body.errors =
             fields.map(|fault| Invalid::field(&fault.field, &fault.what)).collect();
-        if let FaultCode::Panicked | FaultCode::Unreadable | FaultCode::Internal = fault.code() {
+        if let FaultCode::Panicked
+        | FaultCode::Unreadable
+        | FaultCode::StorageFailed
+        | FaultCode::Internal = fault.code()
+        {
             let fault = logged(fault);
             tracing::error!(trace_id = problem.body.trace_id, %fault, "a request failed");
             // The text of a panic or a bug may contain secrets.

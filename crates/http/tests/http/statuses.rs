@@ -105,6 +105,7 @@ async fn every_fault_has_its_status_and_outcome() {
             "payload-mismatch" | "position-unknown" => 422,
             "keys-exhausted" => 429,
             "backup-failed" | "panicked" | "unreadable" | "internal" | "answer-too-large" => 500,
+            "storage-failed" => 500,
             "no-handler" => 501,
             "deadline-in-doubt" | "expired" | "in-doubt" | "step-timed-out" => 504,
             // This handler is not the saga.

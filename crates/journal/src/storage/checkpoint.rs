@@ -36,9 +36,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
-use catga_vocabulary::{
-    Fault, FaultCode, FaultReason, Offset, Position, RecordedEvent, StreamName,
-};
+use catga_vocabulary::{Fault, FaultCode, Offset, Position, RecordedEvent, StreamName};
 
 use self::wide_records::{SharedRecord, WideRecords};
 use crate::storage::archive::{Archive, BackwardReader};
@@ -388,7 +386,7 @@ pub(crate) fn storage_fault(error: SegmentError) -> Fault {
         }
         // Background work waits after such an error.
         SegmentError::Io { source, .. } if source.raw_os_error().is_some() || !error.is_loss() => {
-            return Fault::internal(error.to_string()).with_reason(FaultReason::Io);
+            FaultCode::StorageFailed
         }
         SegmentError::Io { .. } => FaultCode::Internal,
         _ => FaultCode::Unreadable,

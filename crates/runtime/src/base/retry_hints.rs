@@ -47,7 +47,7 @@ pub(crate) enum Reason {
     TimedOut = 3,
     /// A deadline passed before a command was proposed, or before another system was called.
     MissedDeadline = 4,
-    /// The operating system has refused to read or write a file.
+    /// The text quotes an error of the operating system.
     Io = 5,
 }
 
@@ -68,7 +68,6 @@ impl RetryHints {
         let reason = match fault.reason() {
             Some(FaultReason::CalleeAtWork) => Some(Reason::CalleeAtWork),
             Some(FaultReason::Queued) => Some(Reason::Queued),
-            Some(FaultReason::Io) => Some(Reason::Io),
             _ if code == FaultCode::DeadlineBeforeStart => Some(Reason::MissedDeadline),
             _ => None,
         };
@@ -112,6 +111,7 @@ impl RetryHints {
             | FaultCode::LogUnavailable
             | FaultCode::InDoubt
             | FaultCode::StorageFull
+            | FaultCode::StorageFailed
             | FaultCode::KeysExhausted
             | FaultCode::UpgradePending => Some(Outage::Unavailable),
             FaultCode::Overloaded => Some(Outage::Overload),
@@ -127,6 +127,11 @@ impl RetryHints {
             Some(Outage::Overload) => self.reason == Some(Reason::Queued),
             None => false,
         }
+    }
+
+    /// True if the node cannot read the files of its journal for now.
+    pub(crate) fn is_storage_outage(self) -> bool {
+        matches!(self.code, Some(FaultCode::HistoryDamaged | FaultCode::StorageFailed))
     }
 
     /// True for [`Outage::Unavailable`]: items keep waiting however long the error lasts, and are never given up.

@@ -75,7 +75,8 @@ fn large_state_bytes() -> u64 {
 /// Besides the faults of [`is_retried_read`], this includes errors of the operating system, such as the error of a
 /// volume that is not mounted yet.
 pub(crate) fn is_outage_of_reads(fault: &Fault) -> bool {
-    is_retried_read(fault) || RetryHints::of_fault(fault).reason == Some(Reason::Io)
+    let hints = RetryHints::of_fault(fault);
+    is_retried_read(fault) || hints.is_storage_outage() || hints.reason == Some(Reason::Io)
 }
 
 /// Restores all `projectors` from their checkpoints in `store`. Called before the projectors begin to fold.

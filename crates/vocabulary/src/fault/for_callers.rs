@@ -101,6 +101,7 @@ impl FaultCode {
             Self::DeadlineInDoubt | Self::Expired | Self::InDoubt | Self::StepTimedOut => 504,
             Self::StorageFull => 507,
             Self::BackupFailed
+            | Self::StorageFailed
             | Self::Panicked
             | Self::Unreadable
             | Self::Internal

@@ -21,4 +21,5 @@ mod retry_policies;
 mod rollbacks;
 mod several_events;
 mod transactions;
+mod unreadable_history;
 mod wrapped_errors;

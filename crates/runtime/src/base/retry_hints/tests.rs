@@ -66,7 +66,6 @@ fn an_internal_fault_may_quote_the_operating_system() {
     let text = format!("cannot read: {}", std::io::Error::from_raw_os_error(5));
     assert!(is_io(Fault::internal(text.clone())));
     assert!(!is_io(Fault::new(FaultCode::Unreadable, text)));
-    assert!(is_io(Fault::internal("no volume").with_reason(FaultReason::Io)));
     assert!(!is_io(Fault::internal("no volume")));
 }
 

@@ -207,7 +207,7 @@ fn set_deadline(request: &mut CallRequest, left: Duration) -> Duration {
 fn is_of_one_node(fault: &Fault) -> bool {
     use FaultCode::{
         HistoryDamaged, InDoubt, LogUnavailable, NotLeader, PositionNotReached, ShuttingDown,
-        Starting,
+        Starting, StorageFailed,
     };
     matches!(
         fault.code(),
@@ -217,6 +217,7 @@ fn is_of_one_node(fault: &Fault) -> bool {
             | LogUnavailable
             | PositionNotReached
             | HistoryDamaged
+            | StorageFailed
             | InDoubt
     )
 }

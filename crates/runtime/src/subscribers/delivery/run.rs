@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_vocabulary::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, TxReads};
+use futures_util::TryFutureExt;
 
 use super::author::DeliveryAuthor;
 use super::owner::Owner;
@@ -73,12 +74,22 @@ impl Rerun {
 }
 
 /// Runs the subscriber once. This changes none of the owner's state, so it may run beside other deliveries.
-pub(crate) async fn handle(
+pub(crate) fn handle(
     owner: &Owner,
     event: &RecordedEvent,
     attempt: u32,
     rerun: Rerun,
-) -> Handled {
+) -> impl Future<Output = Handled> {
+    run(owner, event, attempt, rerun).map_err(|error| match error {
+        // The event is not at fault. If it were set aside, the events of other streams would overtake it.
+        DeliveryError::Failed(error) if error.hints.is_storage_outage() => {
+            DeliveryError::Postponed { wait: owner.work.failed(&error), error, has_called: false }
+        }
+        error => error,
+    })
+}
+
+async fn run(owner: &Owner, event: &RecordedEvent, attempt: u32, rerun: Rerun) -> Handled {
     let Owner { subscription, commands, work, .. } = owner;
     let Some(target) = subscription.target_of(event)? else { return Ok(None) };
     let event = &*commands.streams.tenants.with_owner(event).await.map_err(transient)?;

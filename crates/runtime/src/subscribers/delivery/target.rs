@@ -127,8 +127,8 @@ pub(crate) enum DeliveryError {
     Failed(WorkError),
     /// The subscriber failed, and another attempt would fail in the same way.
     Permanent(WorkError),
-    /// A dependency is unavailable, or the views of the service lag. The attempt does not count, and is repeated
-    /// after `wait`.
+    /// A dependency is unavailable, the views of the service lag, or the history cannot be read. The attempt does not
+    /// count, and is repeated after `wait`.
     Postponed {
         error: WorkError,
         wait: Duration,
