@@ -224,7 +224,9 @@ impl Admission {
         let has_events = media_type.is_some_and(|media_type| {
             media_type.as_bytes().starts_with(sse::MEDIA_TYPE.as_bytes())
         });
-        if has_events || response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let is_socket = response.status() == StatusCode::SWITCHING_PROTOCOLS
+            || (self.request.method == Method::CONNECT && response.status().is_success());
+        if has_events || is_socket {
             match self.repeat().await {
                 Decision::Passed(request) => self.state.lock().repeated = request,
                 Decision::Refused => self.state.lock().is_single_use = true,
