@@ -232,7 +232,7 @@ codes! {
     /// The key of the message, or of a stream that its handler uses, belongs to another shard or to none.
     WrongShard = "wrong-shard", Mismatch, NotExecuted;
     /// The operating system has refused to read or write a file of the journal.
-    StorageFailed = "storage-failed", Internal, NotExecuted;
+    StorageFailed = "storage-failed", Storage, NotExecuted;
 }
 
 impl Fault {

@@ -64,7 +64,8 @@ pub(super) fn shutting_down() -> Fault {
 /// The replica has stopped because of `failure`. That says nothing about the call, which another node can serve.
 #[cold]
 pub(super) fn stopped(failure: &Fault) -> Fault {
-    if failure.is_retryable() {
+    // A stopped replica stays so, even if its files become accessible.
+    if failure.is_retryable() && failure.code() != FaultCode::StorageFailed {
         failure.clone()
     } else {
         Fault::new(FaultCode::LogUnavailable, format!("the journal has stopped: {failure}"))
