@@ -115,7 +115,7 @@ mod passwords {
 
     program!("recipes/passwords.md");
 
-    contract! { Api: RequestLink, SetPassword, LogIn, LogOut, MailLink, End }
+    contract! { Api: RequestLink, SetPassword, LogIn, LogOut, MailLink, End, AddNote, ListNotes }
 
     const KEY: &str = "accounts";
     const PASSWORD: &str = "open sesame, said Ali";
@@ -125,40 +125,62 @@ mod passwords {
         Ok(())
     }
 
+    fn router(node: &Node) -> catga::axum::Router {
+        routes().into_router(node.clone()).unwrap()
+    }
+
+    /// Signs up and logs in. Returns the cookie of the session.
+    async fn session_of(app: &App, email: &str) -> String {
+        let link = json!({ "email": email }).to_string();
+        assert_eq!(respond(router(app.node()), Request::post("/links"), &link).await.0, 204);
+        app.pass_seconds(5).await;
+        let [mail] = &printed(email)[..] else { panic!("not one mail") };
+
+        let token = mail.split_once('#').unwrap().1;
+        let choice = json!({ "token": token, "password": PASSWORD }).to_string();
+        for status in [204, 401] {
+            let set = respond(router(app.node()), Request::put("/password"), &choice).await;
+            assert_eq!(set.0, status, "{}", set.1);
+        }
+
+        let login = json!({ "email": email, "password": PASSWORD }).to_string();
+        let request = Request::post("/login").header("content-type", "application/json");
+        let response = router(app.node()).oneshot(request.body(login).unwrap()).await.unwrap();
+        let line = response.headers()["set-cookie"].to_str().unwrap();
+        line.split_once(';').unwrap().0.to_owned()
+    }
+
     #[test]
-    fn a_user_signs_up_logs_in_and_logs_out() {
-        let program = Program::new::<Api>(PROGRAM, |_| accounts()).keys(|shards| {
+    fn each_user_logs_in_and_lists_only_the_notes_of_the_own_tenant() {
+        let program = Program::new::<Api>(PROGRAM, |_| shop()).keys(|shards| {
             let shards = shards.key(|_: &RequestLink| KEY).key(|_: &SetPassword| KEY);
             let shards = shards.key(|_: &LogIn| KEY).key(|_: &LogOut| KEY).key(|_: &MailLink| KEY);
-            shards.key(|_: &End| KEY)
+            let shards = shards.key(|_: &End| KEY).key(|_: &AddNote| KEY);
+            shards.key(|_: &ListNotes| KEY).streams::<Note>()
         });
         let declarations = declarations!(
             .aggregate::<Account>(Sharded::At("accounts"))
             .aggregate::<Ticket>(Sharded::At("accounts"))
             .sends::<End>()
+            .list(Note::AUTHOR)
         );
         program.needs(declarations).check(async |app| {
-            let router = |node: &Node| routes().into_router(node.clone()).unwrap();
-            let email = "ann@example.com";
-            let link = json!({ "email": email }).to_string();
-            assert_eq!(respond(router(app.node()), Request::post("/links"), &link).await.0, 204);
-            app.pass_seconds(5).await;
-            let [mail] = &printed(email)[..] else { panic!("not one mail") };
-
-            let token = mail.split_once('#').unwrap().1;
-            let choice = json!({ "token": token, "password": PASSWORD }).to_string();
-            for status in [204, 401] {
-                let set = respond(router(app.node()), Request::put("/password"), &choice).await;
-                assert_eq!(set.0, status, "{}", set.1);
+            let ann = session_of(app, "ann@example.com").await;
+            let bob = session_of(app, "bob@example.com").await;
+            let notes = [(ann.as_str(), "buy tea"), (bob.as_str(), "sell cups")];
+            for (cookie, text) in notes {
+                let request = Request::post("/notes").header("cookie", cookie);
+                let note = json!({ "text": text }).to_string();
+                let added = respond(router(app.node_of(KEY)), request, &note).await;
+                assert_eq!(added.0, 204, "{}", added.1);
             }
-
-            let login = json!({ "email": email, "password": PASSWORD }).to_string();
-            let request = Request::post("/login").header("content-type", "application/json");
-            let response = router(app.node()).oneshot(request.body(login).unwrap()).await.unwrap();
-            let line = response.headers()["set-cookie"].to_str().unwrap();
-            let cookie = line.split_once(';').unwrap().0;
+            for (cookie, text) in notes {
+                let request = Request::get("/notes").header("cookie", cookie);
+                let list = respond(router(app.node_of(KEY)), request, "").await;
+                assert_eq!(list, (200, json!([text]).to_string()));
+            }
             for status in [204, 401] {
-                let request = Request::post("/logout").header("cookie", cookie);
+                let request = Request::post("/logout").header("cookie", &ann);
                 let logout = respond(router(app.node_of(KEY)), request, "{}").await;
                 assert_eq!(logout.0, status, "{}", logout.1);
             }

@@ -163,7 +163,7 @@ async fn the_whole_flow_leaves_no_secret_on_the_disk_or_in_the_log() {
     let subscriber = subscriber.with_writer(log.reopen().expect("it opens")).finish();
     let _guard = tracing::subscriber::set_default(subscriber);
     // With this host the node has no threads of its own, whose lines the subscriber would miss.
-    let builder = accounts().host(Arc::new(SkippingHost::current())).data_dir(dir.path());
+    let builder = shop().host(Arc::new(SkippingHost::current())).data_dir(dir.path());
     let node = Box::pin(builder.start()).await.expect("it starts");
     let browser = Browser::of(&node);
 
@@ -178,7 +178,10 @@ async fn the_whole_flow_leaves_no_secret_on_the_disk_or_in_the_log() {
     assert_eq!(browser.set_password(&phone, SECOND).await, 401, "a session is no link");
     assert_eq!(browser.as_user("POST /logout", &laptop).await.status, 204);
     assert_eq!(browser.me(&laptop).await.status, 401);
-    let expiry = async |token: &str| node.sends().get(&format!("end/{}", sha256(token))).await;
+    let account = node.states::<Account>().get(ANN).await.expect("it is read");
+    let tenant = account.expect("Ann has signed up").tenant;
+    let expiry =
+        async |token: &str| node.sends().get(&format!("end/{}%@{tenant}", sha256(token))).await;
     assert_eq!(expiry(&laptop).await.expect_err("it is removed").code(), FaultCode::NotFound);
     assert_eq!(expiry(&phone).await.expect("it waits").command, "ticket.end");
     let user = browser.me(&phone).await;
@@ -196,6 +199,8 @@ async fn the_whole_flow_leaves_no_secret_on_the_disk_or_in_the_log() {
     assert_eq!(browser.me(&phone).await.status, 401, "a reset ends the sessions");
     assert_eq!(browser.set_password(&unused, FIRST).await, 401, "and the other links");
     assert_eq!(browser.log_in(ANN, FIRST).await.status, 401);
+    let account = node.states::<Account>().get(ANN).await.expect("it is read");
+    assert_eq!(account.expect("it exists").tenant, tenant, "a reset keeps the tenant");
     let tablet = browser.session(SECOND).await;
     assert_eq!(browser.me(&tablet).await.body, user.body);
     let findings = node.health().findings;
@@ -217,7 +222,7 @@ async fn the_whole_flow_leaves_no_secret_on_the_disk_or_in_the_log() {
 
 #[tokio::test]
 async fn an_unknown_address_gets_the_answer_of_a_wrong_password() {
-    let node = accounts().start().await.expect("it starts");
+    let node = shop().start().await.expect("it starts");
     let browser = Browser::of(&node);
     assert_eq!(browser.set_password(&browser.link(ANN).await, FIRST).await, 204);
     let mut answers = Vec::new();
@@ -238,7 +243,7 @@ async fn an_unknown_address_gets_the_answer_of_a_wrong_password() {
 
 #[tokio::test]
 async fn a_letter_with_a_tilde_is_one_password_in_both_spellings() {
-    let node = accounts().start().await.expect("it starts");
+    let node = shop().start().await.expect("it starts");
     let browser = Browser::of(&node);
     let composed = "open sesame, se\u{f1}or";
     let decomposed = "open sesame, sen\u{303}or";
@@ -252,7 +257,7 @@ async fn a_letter_with_a_tilde_is_one_password_in_both_spellings() {
 
 #[tokio::test]
 async fn a_session_that_has_ended_prevents_no_login_and_no_reset() {
-    let node = accounts().start().await.expect("it starts");
+    let node = shop().start().await.expect("it starts");
     let browser = Browser::of(&node);
     assert_eq!(browser.set_password(&browser.link(ANN).await, FIRST).await, 204);
     let session = browser.session(FIRST).await;
@@ -274,7 +279,7 @@ async fn a_session_that_has_ended_prevents_no_login_and_no_reset() {
 
 #[tokio::test]
 async fn of_two_uses_of_a_link_at_once_one_counts() {
-    let node = accounts().start().await.expect("it starts");
+    let node = shop().start().await.expect("it starts");
     let browser = Browser::of(&node);
     let link = browser.link(ANN).await;
     let statuses =
@@ -285,7 +290,7 @@ async fn of_two_uses_of_a_link_at_once_one_counts() {
 #[tokio::test]
 async fn links_and_sessions_expire_and_their_streams_end() {
     let host = Arc::new(SkippingHost::current());
-    let node = accounts().host(host.clone()).start().await.expect("it starts");
+    let node = shop().host(host.clone()).start().await.expect("it starts");
     let browser = Browser::of(&node);
     assert_eq!(browser.set_password(&browser.link(ANN).await, FIRST).await, 204);
     let session = browser.session(FIRST).await;
@@ -307,7 +312,7 @@ async fn links_and_sessions_expire_and_their_streams_end() {
 fn a_node_that_is_behind_knows_a_new_password_a_new_session_and_a_logout() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
-        let nodes = cluster.start_all(|_| accounts()).await;
+        let nodes = cluster.start_all(|_| shop()).await;
         let [leader, _, behind] = nodes.each_ref().map(Browser::of);
         let catch_up = async || {
             host.advance(Duration::from_millis(100)).await;
