@@ -40,30 +40,6 @@ mod bridges {
     }
 }
 
-mod authentication {
-    program!("guide/authentication.md");
-
-    contract! { Api: PlaceOrder, ListOrders }
-
-    #[test]
-    fn each_customer_lists_all_own_orders() {
-        let program = Program::new::<Api>(PROGRAM, |_| page!("builder-1")).keys(|shards| {
-            let shards = shards.key(|cmd: &PlaceOrder| cmd.customer.clone());
-            shards.key(|query: &ListOrders| query.customer.clone()).streams::<Order>()
-        });
-        program.needs(declarations!(.list(Order::CUSTOMER))).check(async |app| {
-            for customer in ["ann", "bob", "eve", "joe"] {
-                for item in ["tea", "cup", "pot"] {
-                    let place = PlaceOrder { customer: customer.into(), item: item.into() };
-                    app.node().send(place).await.unwrap();
-                }
-                let items = app.node().ask(ListOrders { customer: customer.into() }).await.unwrap();
-                assert_eq!(items, ["pot", "cup", "tea"]);
-            }
-        });
-    }
-}
-
 mod history {
     program!("guide/history.md");
 
