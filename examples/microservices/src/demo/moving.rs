@@ -1,7 +1,6 @@
 //! The demo of `--demo-move`: moves payments out of the single program while clients place orders.
 //!
-//! It runs the commands for operators that the README lists under "Moving payments out", and then counts money and
-//! stock.
+//! It takes the steps of "Move a module out" in `docs/guide/microservices.md`, and then counts money and stock.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
