@@ -117,6 +117,6 @@ fn work_waits_in_order_until_the_history_can_be_read() {
         host.advance(Duration::from_secs(60)).await;
         assert_eq!(*reader.by_subscriber.lock(), [0, 100]);
         assert_eq!(*reader.by_job.lock(), [1]);
-        assert_eq!(node.health().degraded, []);
+        assert!(node.health().degraded.is_empty(), "{:?}", node.health());
     });
 }
