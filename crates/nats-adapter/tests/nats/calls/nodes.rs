@@ -131,6 +131,9 @@ async fn a_caller_and_a_callee_leave_a_frozen_server_and_no_other() {
     let ((node, _serving), _idle) = (serve(&payments).await, serve(&idle).await);
     let poll = CallRequest { name: "hang".to_owned(), ..Default::default() };
     let untouched = tokio::spawn(idle.call(&super::host(), "idle", poll));
+    // A caller whose first ping precedes the servers' routes uses the queue group for a second, where no ping watches.
+    let scout = at(1, "orders");
+    wait_until(async || call(&scout, "first").await.ok()).await;
     let mut open = Vec::new();
     for orders in &callers {
         wait_until(async || call(orders, "first").await.ok()).await;
