@@ -70,7 +70,7 @@ pub(in crate::drills) struct Replicas {
 
 impl Replicas {
     pub(in crate::drills) async fn start(program: &Path, dir: &Path) -> Result<Self> {
-        let postgres = Postgres::start(&[])?;
+        let postgres = Postgres::start(&["fsync=on"])?;
         let token = ("ADMIN_TOKEN", OPERATOR_TOKEN.to_owned());
         let mut processes = Vec::new();
         let mut ports = Vec::new();
