@@ -10,10 +10,13 @@ use openraft::{AsyncRuntime, LogIdOptionExt};
 use crate::raft::errors::stopped;
 use crate::{LogId, Raft, Rt, TypeConfig};
 
+/// openraft ignores the request for a snapshot while it builds an earlier one, so the request is repeated this often.
+const REPEAT_AFTER: Duration = Duration::from_millis(100);
+
 /// Makes snapshots, and purges the log below them.
 pub(crate) struct LogTrimmer {
     pub(crate) raft: Raft,
-    /// How long to wait for one snapshot.
+    /// How long a purge waits for its snapshot.
     pub(crate) timeout: Duration,
 }
 
@@ -24,10 +27,9 @@ impl LogTrimmer {
         let mut snapshots = self.raft.watch_snapshot_progress();
         let covers = move |last: &Option<LogId>| last.index() >= applied.index();
         while !covers(&snapshots.get()) {
-            // An earlier snapshot may still be in progress, so repeat until one covers the entries.
             self.raft.trigger().snapshot().await.map_err(stopped)?;
             let built = snapshots.wait_until(covers);
-            match Rt::select2(built, Rt::sleep(self.timeout)).await {
+            match Rt::select2(built, Rt::sleep(REPEAT_AFTER)).await {
                 Select2::First(Ok(_)) => break,
                 Select2::First(Err(_)) => return Err(stopped(Fatal::<TypeConfig>::Stopped)),
                 Select2::Second(()) => {}
