@@ -85,17 +85,22 @@ impl Corruption {
     }
 }
 
-/// Chooses a byte of a synced log frame. Corruption in an unsynced frame looks like an incomplete write.
+/// Chooses a byte of a log frame that a later, synced write records as synced. Corruption in any other frame can look
+/// like an incomplete write after a power cut.
 fn in_log(disk: &SimDisk, rng: &mut Rng) -> Option<(CorruptedFile, PathBuf, u64)> {
     let mut found = Vec::new();
     for path in paths(disk, &["log"]) {
         // A preallocated segment may have no header yet.
         let Ok(reader) = SegmentReader::open(disk, &path, FileKind::Log) else { continue };
-        let (mut scan, mut frames) = (reader.scan(), Vec::new());
+        let mut scan = reader.scan();
+        let mut frames = Vec::new();
+        let mut marks = Vec::new();
         while let Ok(Some(frame)) = scan.next() {
+            marks.push((frame.end(), scan.synced()));
             frames.push(frame);
         }
-        frames.retain(|frame| frame.end() <= scan.synced());
+        let lasting = marks.into_iter().rfind(|(end, _)| *end <= scan.synced());
+        frames.retain(|frame| lasting.is_some_and(|(_, synced)| frame.end() <= synced));
         found.extend(frames.into_iter().map(|frame| (path.clone(), frame)));
     }
     // Choose the kind first, because votes are rare.
