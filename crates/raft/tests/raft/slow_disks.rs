@@ -58,3 +58,26 @@ fn node_is_degraded_while_a_sync_hangs() {
         cluster.wait_for("recovery", || follower.degraded().is_none()).await;
     });
 }
+
+#[test]
+fn snapshot_follows_soon_after_a_slow_one() {
+    simulate(1, async {
+        let (cluster, _) = Cluster::started(3, 1).await;
+        let leader = cluster.leader().expect("it has one");
+        let log = cluster.at(leader);
+        log.append(Bytes::from("first")).await.expect("it is committed");
+        tokio::time::sleep(ms(100)).await;
+
+        cluster.set_sync_time(leader, ms(500));
+        let second = async {
+            tokio::time::sleep(ms(10)).await;
+            cluster.set_sync_time(leader, ms(1));
+            log.append(Bytes::from("second")).await.expect("it is committed");
+            tokio::time::sleep(ms(10)).await;
+            tokio::time::timeout(ms(1000), log.snapshot()).await
+        };
+        let (first, second) = tokio::join!(log.snapshot(), second);
+        first.expect("the first is made");
+        second.expect("the second waits only for the first").expect("it is made");
+    });
+}
