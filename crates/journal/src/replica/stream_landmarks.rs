@@ -11,7 +11,7 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 /// later events. Landmarks are derived from the history, so an eviction only costs time.
 pub(super) struct StreamLandmarks(Cache<StreamName, Arc<[Offset]>, Bytes, Hasher>);
 
-/// The maximum size of all landmarks: those of some 400 million events.
+/// The maximum size of all landmarks: those of some 400 million small events.
 const BYTES_MAX: u64 = 8 << 20;
 
 /// The cache overhead per stream, in bytes.

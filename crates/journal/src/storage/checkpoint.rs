@@ -256,10 +256,12 @@ impl DurableState {
             if walk.passed >= turn_end {
                 return Ok(WalkEnd::Paused(offset));
             }
+            let mut read_bytes = 0;
             let record = if let Some(record) = self.wide_records.get(offset) {
                 record
             } else {
                 let bytes = self.read_back(&mut reader, offset)?;
+                read_bytes = bytes.len();
                 // A stream link led to this record, so its only event belongs to the stream and need not be decoded.
                 if !walk.wants(offset)
                     && from != WalkFrom::Effect(offset)
@@ -267,7 +269,7 @@ impl DurableState {
                         Record::single_link(&bytes).filter(|link| link.previous < offset)
                 {
                     next = Some(link.previous).filter(|previous| *previous != Offset::ZERO);
-                    if !walk.pass(offset, 1, Vec::new()) {
+                    if !walk.pass(offset, 1, read_bytes, Vec::new()) {
                         return Ok(WalkEnd::Complete);
                     }
                     continue;
@@ -293,7 +295,7 @@ impl DurableState {
             let position = Position { incarnation, partition: 0, offset };
             let places = walk.select(offset, &own, |place| record.index_and_version(place));
             let events = places.iter().rev().map(|place| record.event(*place as usize, position));
-            if !walk.pass(offset, own.len(), events.collect()) {
+            if !walk.pass(offset, own.len(), read_bytes, events.collect()) {
                 return Ok(WalkEnd::Complete);
             }
         }

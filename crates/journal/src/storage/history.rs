@@ -444,7 +444,7 @@ impl History {
                 count += 1;
                 next = event.previous().and_then(|index| self.events.get(index));
             }
-            if !walk.pass(offset, count, events) {
+            if !walk.pass(offset, count, 0, events) {
                 return WalkEnd::Complete;
             }
         }

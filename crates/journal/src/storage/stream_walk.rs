@@ -7,7 +7,8 @@ use catga_vocabulary::{Offset, RecordedEvent, StreamName};
 use super::wide_effect::next_part;
 use crate::{EventScan, PAGE_BYTES};
 
-/// The number of events between two landmarks.
+/// The number of events between two landmarks. They are closer if the disk has over [`PAGE_BYTES`] between them:
+/// otherwise each page of ten events of 100 KB would read up to 50 MB.
 const LANDMARK_EVENTS: usize = 512;
 
 /// Gathers the events of one stream in a range of offsets. Its memory is bounded by a page, however
@@ -27,7 +28,8 @@ pub(crate) struct StreamWalk<'a> {
     bytes: usize,
     /// Effects that later walks can start from, newest first.
     pub(crate) landmarks: Vec<Offset>,
-    since_landmark: usize,
+    events_since_landmark: usize,
+    read_bytes_since_landmark: usize,
     /// The number of events visited, whether collected or not.
     pub(crate) passed: usize,
     /// True if the walk may stop gathering, and only find its [`restart`](Self::restart).
@@ -101,7 +103,8 @@ impl<'a> StreamWalk<'a> {
             events: 0,
             bytes: 0,
             landmarks: Vec::new(),
-            since_landmark: 0,
+            events_since_landmark: 0,
+            read_bytes_since_landmark: 0,
             passed: 0,
             may_skim: false,
             part,
@@ -146,12 +149,14 @@ impl<'a> StreamWalk<'a> {
         self.landmarks.iter().rev().nth(below).copied()
     }
 
-    /// Visits the effect at `offset`, which has `count` events of the stream. `events` contains them, newest first, if
-    /// the walk [`wants`](Self::wants) them. Returns false once the page is complete.
+    /// Visits the effect at `offset`, which has `count` events of the stream, and took `read_bytes` from the disk.
+    /// `events` contains them, newest first, if the walk [`wants`](Self::wants) them. Returns false once the page is
+    /// complete.
     pub(crate) fn pass(
         &mut self,
         offset: Offset,
         count: usize,
+        read_bytes: usize,
         events: Vec<RecordedEvent>,
     ) -> bool {
         if offset <= self.after {
@@ -171,9 +176,13 @@ impl<'a> StreamWalk<'a> {
             part.trail.push_back(offset);
         }
         if !is_skipped && (self.start == PageStart::Oldest || offset > self.upto) {
-            self.since_landmark += count;
-            if self.since_landmark >= LANDMARK_EVENTS {
-                self.since_landmark = 0;
+            self.events_since_landmark += count;
+            self.read_bytes_since_landmark += read_bytes;
+            if self.events_since_landmark >= LANDMARK_EVENTS
+                || self.read_bytes_since_landmark >= PAGE_BYTES
+            {
+                self.events_since_landmark = 0;
+                self.read_bytes_since_landmark = 0;
                 self.landmarks.push(offset);
             }
         }
