@@ -270,7 +270,8 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Reads about `limit` events of one stream after the offset `after`, oldest first, in pages as
-    /// [`page`](Self::page) does.
+    /// [`page`](Self::page) does. A page may also be short for no visible reason: only [`Page::upto`] tells whether
+    /// events are left.
     ///
     /// The default reads the whole stream for each page.
     ///
@@ -283,6 +284,29 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         limit: usize,
     ) -> BoxFuture<'a, Result<Page, Fault>> {
         default_reads::stream_page(self, stream, after, limit)
+    }
+
+    /// Reads the first `count` events of one stream after the offset `after`, or all if there are fewer.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn first_events<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        mut after: Offset,
+        count: usize,
+    ) -> BoxFuture<'a, Result<Vec<RecordedEvent>, Fault>> {
+        Box::pin(async move {
+            let end = self.applied().get();
+            let mut events = Vec::new();
+            while events.len() < count && after < end {
+                let page = self.stream_page(stream, after, count - events.len()).await?;
+                events.extend(page.events);
+                after = page.upto;
+            }
+            events.truncate(count);
+            Ok(events)
+        })
     }
 
     /// As [`stream_page`](Self::stream_page), but reads the events before the offset `before`, newest

@@ -68,6 +68,18 @@ async fn long_stream(journal: &dyn Journal, count: u64) {
     }
 }
 
+/// Returns a function that tells the number of reads from the disk since this call.
+fn count_reads(host: &VirtualHost) -> impl Fn() -> u64 {
+    let count = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&count);
+    // Matches no call, and sees each.
+    host.disk().fail(Fault::of(Call::Read).every().on(move |_| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        false
+    }));
+    move || count.load(Ordering::Relaxed)
+}
+
 #[test]
 fn each_page_of_a_long_stream_passes_few_events() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
@@ -76,14 +88,7 @@ fn each_page_of_a_long_stream_passes_few_events() {
         long_stream(&*journal, EVENTS).await;
         journal.log().checkpoint().await.expect("a checkpoint");
         let stream = StreamName::from_stored("long");
-        let count = Arc::new(AtomicU64::new(0));
-        let counted = Arc::clone(&count);
-        // Matches no call, and sees each.
-        host.disk().fail(Fault::of(Call::Read).every().on(move |_| {
-            counted.fetch_add(1, Ordering::Relaxed);
-            false
-        }));
-        let reads = || count.load(Ordering::Relaxed);
+        let reads = count_reads(&host);
         let mut after = Offset::ZERO;
         let mut most = 0;
         let mut events = 0;
@@ -109,6 +114,41 @@ fn each_page_of_a_long_stream_passes_few_events() {
             most = most.max(reads() - start);
         }
         assert!((1..20).contains(&most), "a page back took {most} reads");
+    });
+}
+
+#[test]
+fn pages_of_large_events_read_each_of_them_only_a_few_times() {
+    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
+        const EVENTS: u64 = 120;
+        let journal = on_disk(&host).await;
+        let session = open_session(&*journal, 1).await.unwrap();
+        for sequence in 1..=EVENTS {
+            let mut effect = append(session, sequence, "large");
+            effect.events[0].payload = vec![0; PAGE_BYTES / 4].into();
+            journal.commit(effect).await.unwrap();
+        }
+        journal.log().checkpoint().await.expect("a checkpoint");
+        let stream = StreamName::from_stored("large");
+        let reads = count_reads(&host);
+
+        // Backwards, each event is read about once.
+        let mut before = Offset(u64::MAX);
+        while before > Offset(1) {
+            before = journal.stream_page_before(&stream, before, 1000).await.unwrap().upto;
+        }
+        let backwards = reads();
+
+        let mut after = Offset::ZERO;
+        let mut versions = Vec::new();
+        while after < journal.applied().get() {
+            let page = journal.stream_page(&stream, after, 1000).await.unwrap();
+            versions.extend(page.events.iter().map(|event| event.meta.version));
+            after = page.upto;
+        }
+        let forwards = reads() - backwards;
+        assert_eq!(versions, Vec::from_iter(1..=EVENTS));
+        assert!((1..=3 * backwards).contains(&forwards), "{forwards} reads, {backwards} backwards");
     });
 }
 
@@ -157,5 +197,8 @@ async fn page_ends_by_its_bytes() {
     ];
     for page in pages {
         assert_eq!(page.unwrap().events.len(), 3);
+    }
+    for (count, found) in [(7, 7), (100, 9)] {
+        assert_eq!(journal.first_events(&stream, Offset::ZERO, count).await.unwrap().len(), found);
     }
 }

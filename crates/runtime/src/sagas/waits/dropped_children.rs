@@ -176,10 +176,10 @@ async fn is_given_up_by_parent(journal: &dyn Journal, child: &Instance) -> Resul
     // The parent has planned the child's step in the effect that began the child, so the search begins there.
     let parent = SagaId::named(parent);
     let before = start.saturating_sub(1);
-    let page = journal.stream_page(parent.stream(), Offset(before), SEARCHED_MAX).await?;
+    let events = journal.first_events(parent.stream(), Offset(before), SEARCHED_MAX).await?;
 
     let mut step_of_child = None;
-    for event in page.events.iter().take(SEARCHED_MAX) {
+    for event in &events {
         let event = SagaEvent::of(event)?;
         let is_about_child = step_of_child == Some(event.step);
         match event.change {

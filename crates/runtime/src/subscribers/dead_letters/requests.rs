@@ -76,8 +76,8 @@ pub(super) async fn requests_after(
     after: Offset,
 ) -> Result<Vec<RecordedRequest>, Fault> {
     let stream = StreamName::new(CATEGORY, subscriber);
-    let page = journal.stream_page(&stream, after, LISTED_MAX).await?;
-    Ok(page.events.iter().filter_map(RecordedRequest::decode).collect())
+    let events = journal.first_events(&stream, after, LISTED_MAX).await?;
+    Ok(events.iter().filter_map(RecordedRequest::decode).collect())
 }
 
 /// The dead letters that the latest [`LISTED_MAX`] requests for `subscriber` have asked to discard.
