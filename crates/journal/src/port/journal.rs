@@ -270,8 +270,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Reads about `limit` events of one stream after the offset `after`, oldest first, in pages as
-    /// [`page`](Self::page) does. A page may also be short for no visible reason: only [`Page::upto`] tells whether
-    /// events are left.
+    /// [`page`](Self::page) does. A page may also end below both limits, but is empty only if no event is left.
     ///
     /// The default reads the whole stream for each page.
     ///
@@ -310,7 +309,8 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     }
 
     /// As [`stream_page`](Self::stream_page), but reads the events before the offset `before`, newest
-    /// first, in pages as [`page_before`](Self::page_before) does.
+    /// first, in pages as [`page_before`](Self::page_before) does. A page ends below both limits only if no event is
+    /// left.
     ///
     /// # Errors
     /// When they cannot be read.

@@ -2,8 +2,8 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use catga_vocabulary::{Offset, StreamName};
-use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{OptionsBuilder, Weighter};
 
 /// Caches landmarks: offsets within long streams, from which a backward read can start.
 ///
@@ -32,9 +32,14 @@ impl Weighter<StreamName, Arc<[Offset]>> for Bytes {
 impl StreamLandmarks {
     pub(super) fn new() -> Self {
         let streams = (BYTES_MAX / STREAM_BYTES / 4) as usize;
-        let hasher = Hasher::default();
-        let lifecycle = DefaultLifecycle::default();
-        Self(Cache::with(streams, BYTES_MAX, Bytes, hasher, lifecycle))
+        // One shard, since the landmarks of a stream are not kept if they exceed the share of theirs.
+        let options = OptionsBuilder::new()
+            .shards(1)
+            .estimated_items_capacity(streams)
+            .weight_capacity(BYTES_MAX)
+            .build()
+            .expect("both capacities are set");
+        Self(Cache::with_options(options, Bytes, Hasher::default(), DefaultLifecycle::default()))
     }
 
     /// The first known effect of the stream after `offset`.
