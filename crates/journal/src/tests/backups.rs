@@ -138,7 +138,7 @@ impl Fixture {
     }
 }
 
-fn noise(random: &mut Random, bytes: usize) -> Vec<u8> {
+pub(super) fn noise(random: &mut Random, bytes: usize) -> Vec<u8> {
     (0..bytes.div_ceil(8)).flat_map(|_| random.next().to_le_bytes()).collect()
 }
 

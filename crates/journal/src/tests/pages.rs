@@ -8,10 +8,11 @@ use catga_virtual_host::VirtualHost;
 use catga_virtual_host::disk::{Call, Fault};
 use catga_vocabulary::{Offset, StreamName};
 
+use super::backups::noise;
 use super::replica::options;
 use super::scripted::{ScriptedLog, scripted_replica_on};
 use crate::conformance::effects::{append, open_session};
-use crate::conformance::{JournalHarness, journal_4_pages_in_both_directions_agree};
+use crate::conformance::{JournalHarness, Random, journal_4_pages_in_both_directions_agree};
 use crate::{DiskOptions, Filter, Journal, PAGE_BYTES, Replica};
 
 /// A journal on disk that makes a checkpoint after each few commits.
@@ -123,9 +124,11 @@ fn pages_of_large_events_read_each_of_them_only_a_few_times() {
         const EVENTS: u64 = 120;
         let journal = on_disk(&host).await;
         let session = open_session(&*journal, 1).await.unwrap();
+        let mut random = Random::new(1);
         for sequence in 1..=EVENTS {
             let mut effect = append(session, sequence, "large");
-            effect.events[0].payload = vec![0; PAGE_BYTES / 4].into();
+            // Compressed zeros would fit into few reads.
+            effect.events[0].payload = noise(&mut random, PAGE_BYTES / 4).into();
             journal.commit(effect).await.unwrap();
         }
         journal.log().checkpoint().await.expect("a checkpoint");
