@@ -3,6 +3,7 @@
 use anyhow::Result;
 use catga::applications::{Export, Import, NatsCalls};
 use catga::prelude::*;
+use catga::status::Survives;
 use catga_servers::Nats;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -25,7 +26,8 @@ pub(crate) fn import(url: &str) -> Import {
 
 /// Starts a client: a node in memory with only an import.
 pub(crate) async fn start_client(url: &str) -> Result<Node> {
-    Ok(Catga::builder().import(import(url).contract::<OrdersApi>()).start().await?)
+    let builder = Catga::builder().import(import(url).contract::<OrdersApi>());
+    Ok(builder.durability_min(Survives::Nothing).start().await?)
 }
 
 /// A node on disk, with a NATS server of its own.
