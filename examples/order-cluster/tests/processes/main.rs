@@ -3,10 +3,7 @@
 //! [`program`] starts it as a user does, with its output in pipes. `catga_fleet::Servers` run the nodes that tests
 //! kill and restart, and [`operator`] acts on those.
 
-#![allow(
-    clippy::print_stdout,
-    reason = "seeds repeat a run, and docs/reference/benchmarks.md quotes a result"
-)]
+#![allow(clippy::print_stdout, reason = "a printed seed repeats a run")]
 
 mod backup;
 mod bucket;
