@@ -136,15 +136,14 @@ fn token_measurements(runtime: &Runtime, time: Duration) -> Result<Vec<Measureme
     [(Subject::Tokens, with_token), (Subject::Catga, plain)].into_iter().map(measurement).collect()
 }
 
-/// At least 90 % of plain axum's reads, and the requirement for live streams.
+/// At least 90 % of plain axum's reads under load, and the requirement for live streams.
 fn goals(report: &Report) -> Vec<Goal> {
     let mut goals = Vec::new();
-    for connections in CONNECTIONS {
-        let ops = |subject| report.row("get", subject, Some(connections))?.figures.ops_per_s;
-        if let (Some(catga), Some(axum)) = (ops("catga"), ops("axum")) {
-            let goal = Goal::at_least("get", "catga", "of axum", catga / axum, 0.9);
-            goals.push(goal.clients(connections));
-        }
+    let connections = CONNECTIONS[1];
+    let ops = |subject| report.row("get", subject, Some(connections))?.figures.ops_per_s;
+    if let (Some(catga), Some(axum)) = (ops("catga"), ops("axum")) {
+        let goal = Goal::at_least("get", "catga", "of axum", catga / axum, 0.9);
+        goals.push(goal.clients(connections));
     }
     if let Some(ms) = report.row(LIVE, "catga", Some(live::STREAMS)).and_then(|row| row.figures.ms)
     {

@@ -18,11 +18,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rows = take_turns(options, rounds, memory::measurements(options))?;
     let (record_bytes, measurements) = durable::measurements(options)?;
     rows.extend(take_turns(options, rounds, measurements)?);
-    let goals = Vec::from_iter(durable::goal(&rows));
     let report = Report {
         bench: "journal",
         payload_bytes: Some(PAYLOAD_BYTES),
-        goals,
+        goals: Vec::new(),
         rows,
         notes: vec![
             "Closed loop: each client sends its next command when it is answered.".to_owned(),

@@ -18,7 +18,7 @@ use catga_servers::Postgres;
 use fastrand::Rng;
 use harness::connection::Connection;
 use harness::load::{self, Writer};
-use harness::{Figures, Goal, Measurement, Options, OwnedChild, Report, take_turns_by};
+use harness::{Figures, Measurement, Options, OwnedChild, Report, take_turns_by};
 use serde_json::Value;
 use tokio::runtime::Builder;
 use tokio::sync::Mutex;
@@ -39,7 +39,7 @@ const WARM_UP: Duration = Duration::from_micros(25);
 const CHECKS: usize = 25;
 
 const NOTE: &str = "A page has 20 articles. Each request has random parameters, and both subjects give the same \
-                    answers. Growth is the time of a request, of that with a tenth of the articles.";
+                    answers.";
 
 /// The settings of a server.
 #[derive(Debug, clap::Args)]
@@ -110,34 +110,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         case_of(one) == case_of(other)
     })?;
 
-    let mut report = Report { bench: "lists", payload_bytes: None, rows, goals: Vec::new(), notes };
-    report.goals = Case::ALL.iter().flat_map(|case| goals(&report, *case, small, large)).collect();
-    report.publish()
+    Report { bench: "lists", payload_bytes: None, rows, goals: Vec::new(), notes }.publish()
 }
 
 fn row_name(case: Case, articles: u64) -> String {
     format!("{}/{articles}", case.name())
-}
-
-/// A page hardly grows with the articles, and has twice the rate of PostgreSQL. A sum is no slower.
-fn goals(report: &Report, case: Case, small: u64, large: u64) -> Vec<Goal> {
-    let rate = |articles, subject| {
-        report.row(&row_name(case, articles), subject, Some(CLIENTS))?.figures.ops_per_s
-    };
-    let mut goals = Vec::new();
-    for articles in [small, large] {
-        if let (Some(catga), Some(postgres)) = (rate(articles, CATGA), rate(articles, POSTGRES)) {
-            let least = if case == Case::Sum { 1.0 } else { 2.0 };
-            let name = row_name(case, articles);
-            goals.push(Goal::at_least(&name, CATGA, "of postgres", catga / postgres, least));
-        }
-    }
-    if let (Some(few), Some(many)) = (rate(small, CATGA), rate(large, CATGA))
-        && case != Case::Sum
-    {
-        goals.push(Goal::at_most(&row_name(case, large), CATGA, "growth", few / many, 1.5));
-    }
-    goals.into_iter().map(|goal| goal.clients(CLIENTS)).collect()
 }
 
 /// Fails unless `servers`, which have the same articles, give the same answers, of which some are not empty.

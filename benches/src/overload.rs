@@ -72,9 +72,13 @@ fn add(report: &mut Report, case: &str, peak: Figures, outcome: Outcome) {
     let rejected_ms = rejected.p99_us.unwrap_or(0.0) / 1e3;
     report.goals.extend([
         Goal::at_least(case, "done", "of the peak", of_peak(&done), 0.9),
-        Goal::at_most(case, "done", "memory at the end, of the beginning", memory_growth, 1.25),
         Goal::at_most(case, "rejected", "p99 ms", rejected_ms, 5.0),
     ]);
+    // Only here are calls left over, which a node must not pile up. `growth` measures the memory for stored orders.
+    if case == "pool" {
+        let what = "memory at the end, of the beginning";
+        report.goals.push(Goal::at_most(case, "done", what, memory_growth, 1.25));
+    }
     let all = [
         ("peak", peak),
         ("offered", offered),

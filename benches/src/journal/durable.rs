@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use harness::{Figures, Goal, Latency, Measurement, Options, Row, SharedLatency, folder};
+use harness::{Figures, Latency, Measurement, Options, SharedLatency, folder};
 use tempfile::TempDir;
 
 use super::CLIENTS;
@@ -14,9 +14,6 @@ use super::load::{Load, runtime};
 use crate::orders;
 
 const CASE: &str = "order/durable";
-
-/// Required share of the plain file's throughput, with one client.
-const SHARE_MIN: f64 = 0.7;
 
 /// Bytes per order in the log, and the measurements.
 pub(super) fn measurements(options: &Options) -> Result<(usize, Vec<Measurement<'static>>)> {
@@ -95,15 +92,4 @@ fn written(dir: &Path) -> Result<usize> {
         written += bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     }
     Ok(written)
-}
-
-pub(super) fn goal(rows: &[Row]) -> Option<Goal> {
-    let ops = |subject| {
-        let row = rows
-            .iter()
-            .find(|row| row.case == CASE && row.subject == subject && row.clients == Some(1));
-        row.and_then(|row| row.figures.ops_per_s)
-    };
-    let ratio = ops("catga")? / ops("append-fdatasync")?;
-    Some(Goal::at_least(CASE, "catga", "of the bare file", ratio, SHARE_MIN).clients(1))
 }

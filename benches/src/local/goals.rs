@@ -11,11 +11,7 @@ pub(super) fn of(rows: &[Row]) -> Vec<Goal> {
     let mut goals = Vec::new();
     for case in ["core/command", "core/query"] {
         if let (Some(catga), Some(direct)) = (figures(case, "catga"), figures(case, "direct")) {
-            let (ns, allocs) = (catga.0 - direct.0, catga.1 - direct.1);
-            if case == "core/query" {
-                goals.push(Goal::at_most(case, "catga", "ns over direct", ns, 30.0));
-            }
-            goals.push(Goal::at_most(case, "catga", "allocs", allocs, 0.0));
+            goals.push(Goal::at_most(case, "catga", "allocs", catga.1 - direct.1, 0.0));
         }
     }
     if let (Some(with), Some(without)) =

@@ -55,10 +55,9 @@ pub(crate) fn share(options: &Options, report: &mut Report) -> Result<()> {
             let mb = Some(application.largest_journal_bytes()? as f64 / 1e6);
             with_busiest(Figures { mb, ..figures }, &before, &mut application.nodes)
         })?;
-        comparison.goal(report, "× MB", |it| it.mb, Goal::at_most, 0.3);
-        if case == "share/in-turn" {
-            comparison.goal(report, "× cpu", |it| it.cpu_us_per_op, Goal::at_most, 0.3);
-            comparison.goal(report, "× bytes", |it| it.bytes_per_op, Goal::at_most, 0.3);
+        // A transfer across shards is stored in two of them.
+        if work == Work::Commands {
+            comparison.goal(report, "× MB", |it| it.mb, Goal::at_most, 0.3);
         }
     }
     Ok(())
