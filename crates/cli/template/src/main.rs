@@ -38,6 +38,10 @@ const NAME: &str = env!("CARGO_PKG_NAME");
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Otherwise cargo warns of an unused dependency.
+#[cfg(debug_assertions)]
+use mimalloc as _;
+
 fn main() -> ExitCode {
     // The arguments are the name of the program and the id of its cluster.
     Launcher::parse(NAME, NAME).services(services).routes(routes).run()

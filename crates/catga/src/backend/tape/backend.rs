@@ -8,7 +8,7 @@ use catga_journal::WholeBackup;
 use catga_runtime::{Backend, Backups, Limits, Parts, StartFault};
 #[cfg(any(feature = "nats", feature = "postgres"))]
 use catga_tape::{Address, InstanceId, StoreError};
-use catga_tape::{Courier, FormerJournal, Options};
+use catga_tape::{FormerJournal, Options};
 use catga_vocabulary::{Fault, NodeName};
 
 use super::checkpoint::TapeCheckpoint;
@@ -264,7 +264,7 @@ impl Servers {
                     )
                 };
                 let links = self.retry(&**host, open).await?;
-                let courier = Arc::clone(&links.courier) as Arc<dyn Courier>;
+                let courier = Arc::clone(&links.courier) as Arc<dyn catga_tape::Courier>;
                 Ok(Transport { courier, port: Some((links.listener, links.courier)) })
             }
             Kind::Connected(_, courier) => {
