@@ -125,7 +125,8 @@ pub(super) fn of_test(program: &str, test: &str) -> Tier {
 
 /// Returns true if the program has tests that take many seconds.
 pub(super) fn begins_first(program: &str) -> bool {
-    ["adapters", "compile_fail", "raft", "sim"].contains(&program) || program.ends_with("_demo")
+    ["adapters", "compile_fail", "raft", "s3_bucket", "sim"].contains(&program)
+        || program.ends_with("_demo")
 }
 
 /// Returns true if the test keeps a cluster of processes under load. Two such tests would miss their timeouts.
