@@ -57,7 +57,7 @@ pub(crate) fn share(options: &Options, report: &mut Report) -> Result<()> {
         })?;
         // A transfer across shards is stored in two of them.
         if work == Work::Commands {
-            comparison.goal(report, "× MB", |it| it.mb, Goal::at_most, 0.3);
+            comparison.goal(report, "× MB", |figures| figures.mb, Goal::at_most, 0.3);
         }
     }
     Ok(())
