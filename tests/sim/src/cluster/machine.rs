@@ -275,6 +275,13 @@ impl Machine {
         self.replaced.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Empties the database of the tables, and keeps the disk.
+    pub(super) fn lose_tables(&self) {
+        if let Some((_, database)) = self.workload.get() {
+            database.wipe();
+        }
+    }
+
     pub(super) fn journal(&self) -> Option<Arc<dyn Journal>> {
         self.process.lock().journal.clone()
     }

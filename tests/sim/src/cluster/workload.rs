@@ -1,5 +1,5 @@
 //! A run of the [workload](crate::workload). It owns the order of the phases: load under faults, completion, a downtime
-//! of all nodes, and a restore. After each of the last three, the invariants are checked.
+//! of all nodes, and a restore. After each of the last three, the invariants are checked. At the end, all tables are lost.
 
 mod backups;
 mod bucket;
@@ -30,6 +30,7 @@ use self::disturbance::Disturbance;
 use self::file_faults::FileFaults;
 use self::inspection::{Inspection, Phase};
 use self::load::Answers;
+use super::machine::Machine;
 use super::{ClusterSimulation, Endpoints};
 use crate::client::Endpoint;
 use crate::invariants::eventually;
@@ -187,7 +188,20 @@ impl<'a> WorkloadRun<'a> {
             let restored = backups::restore_one(self, &answers.backups, rng).await?;
             self.start_and_inspect(answers, restored, rng.fork()).await?;
         }
+        let has = |feature| self.world().has(feature);
+        // With releases, I19 excuses each view that lacks forgotten events.
+        if has(Feature::Tables) && has(Feature::Forgetting) && !has(Feature::Releases) {
+            self.lose_tables(answers).await?;
+        }
         Ok(())
+    }
+
+    /// Starts all nodes with empty databases. No member then has a table to fetch, so each must name what it lacks.
+    async fn lose_tables(self, answers: &Answers) -> Result<(), Violation> {
+        self.power_off().await;
+        self.simulation.machines_in_use().iter().for_each(Machine::lose_tables);
+        self.start_all().await?;
+        Box::pin(Inspection { run: self, answers, phase: Phase::TablesLost }.check()).await
     }
 
     async fn start_and_inspect(

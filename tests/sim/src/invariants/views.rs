@@ -2,7 +2,7 @@
 //! a release has accepted that. Even then it lacks only events that may be forgotten.
 //!
 //! *Source.* The rules of views in the manual. *Observed:* linearizable queries and the findings of each node. *When:*
-//! at the end, after the restart of all nodes, and after a restore.
+//! at the end, after the restart of all nodes, after a restore, and after the loss of all tables.
 
 use std::sync::Arc;
 

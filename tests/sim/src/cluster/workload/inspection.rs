@@ -54,6 +54,8 @@ pub(super) enum Phase {
     /// A backup was restored on `machine` at this simulated time, with the effects up to `kept`. The external systems
     /// still know what happened after it.
     Restored { at_ms: u64, kept: Offset, machine: usize },
+    /// All nodes have started again without their tables. Only the views are checked.
+    TablesLost,
 }
 
 pub(super) struct Inspection<'a> {
@@ -64,8 +66,24 @@ pub(super) struct Inspection<'a> {
 
 impl Inspection<'_> {
     pub(super) async fn check(self) -> Result<(), Violation> {
-        let checked = self.check_all().await;
+        let checked = match self.phase {
+            Phase::TablesLost => self.check_all_views().await,
+            _ => self.check_all().await,
+        };
         checked.map_err(|it| Violation { what: format!("{:?}: {}", self.phase, it.what), ..it })
+    }
+
+    async fn check_all_views(&self) -> Result<(), Violation> {
+        for machine in self.run.simulation.machines_in_use() {
+            self.check_views_of(machine).await?;
+        }
+        self.run.simulation.oracle.verdict()
+    }
+
+    async fn check_views_of(&self, machine: &Machine) -> Result<(), Violation> {
+        let world = self.run.world();
+        let check = |node| check_views(node, Arc::clone(world));
+        self.until_ok(|| ask(self.run, machine, check)).await?
     }
 
     async fn check_all(&self) -> Result<(), Violation> {
@@ -98,7 +116,7 @@ impl Inspection<'_> {
         let erased: BTreeSet<_> = erased.collect();
         for machine in simulation.machines_in_use() {
             let world = || Arc::clone(world);
-            self.until_ok(|| ask(self.run, machine, |node| check_views(node, world()))).await??;
+            self.check_views_of(machine).await?;
             if self.run.world().has(Feature::Indexes) {
                 // The linearizable queries of the views have made the node apply all changes of accounts.
                 self.until_ok(|| listings::check_all(self.run, machine)).await??;
