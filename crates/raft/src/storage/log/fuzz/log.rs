@@ -131,7 +131,11 @@ fn corrupted_log_reads_as_written_or_errors() {
             log.map(drop)
         });
         assert_eq!(opened.is_ok(), read.is_ok(), "{opened:?} {:?}", read.err());
-        if let (Ok(()), Ok(read)) = (opened, read) {
+        // A record with a forged checksum may call segments purged, and the log then rightly deletes them.
+        let has_first = corrupted.paths().into_iter().any(|path| name(&path) == files[0].0);
+        if let (Ok(()), Ok(read)) = (opened, read)
+            && (has_first || !fixes_checksums)
+        {
             assert_eq!(read_entries(&corrupted, Path::new(DIR)).expect("it was opened"), read);
         }
     });
