@@ -1,21 +1,23 @@
 //! Checks the types of the code for macOS, on any system. It compiles no C, which would need the SDK of Apple.
 
+use std::process::Command;
+
 use anyhow::{Context, Result, ensure};
-use catga_servers::{MACOS, rustc_for_macos};
 
 use crate::{
-    step::{Step, cargo_with},
+    step::{self, Step, cargo_with},
     workspace::Workspace,
 };
+
+const MACOS: &str = "aarch64-apple-darwin";
 
 /// Without `kafka`, whose build needs OpenSSL for macOS, and `mongodb`, whose driver takes minutes.
 const PACKAGES: &str = "--package catga --package order-cluster --package xtask \
                         --features catga/personal,catga/postgres,catga/rabbitmq,catga/redis,catga/s3,catga/sqlite";
 
 pub(super) fn check() -> Result<()> {
+    step::run(Command::new("rustup").args(["target", "add", MACOS]))?;
     let mut check = cargo_with(&format!("check --locked --target {MACOS} {PACKAGES}"));
-    // The compiler may be another one than that of the tests.
-    check.env("RUSTC", rustc_for_macos()?);
     check.arg("--target-dir").arg(Workspace::load()?.target.join("macos"));
     // Cargo does not run the build script of a library that is configured.
     for library in [&library_of_ring()?, "mimalloc", "zstd"] {
