@@ -137,7 +137,9 @@ impl Kiosk {
     }
 
     async fn has_lost_its_start(&self, stream: StreamName) -> Result<bool, Fault> {
-        let page = self.node.get()?.events().stream_named(stream).page(1).await?;
+        // The bisection asks for the very streams that the leader forgets meanwhile.
+        let events = self.node.get()?.events().even_if_incomplete();
+        let page = events.stream_named(stream).page(1).await?;
         Ok(page.events.first().is_some_and(|event| event.meta.version > 1))
     }
 }
