@@ -3,13 +3,15 @@
 //! The same program runs as a single process, as an embedded Raft cluster, or on NATS, PostgreSQL, Redis or MongoDB.
 //! With the default settings:
 //!
-//! - A command with an idempotency key commits **exactly once**, with its events and jobs, across retries and crashes.
-//!   So does each job, subscriber and step of a saga that takes a [`Tx`].
+//! - A command's [`Tx`] commits **exactly once**, with its events and jobs, across crashes and a day of retries under
+//!   its idempotency key. So does that of each job, subscriber and step of a saga.
 //! - A deployment answers a command once it would survive a power failure, or it does not start.
 //! - A read at any node shows each acknowledged write. A transaction commits only if what it has read is unchanged.
-//! - A server does not listen beyond loopback until the program says who may call. No caller gets the answer of another,
-//!   and no tenant the streams of another.
-//! - A release that would misread stored events or jobs does not start.
+//! - A server does not listen beyond loopback until the program says who may call. No authenticated caller gets the
+//!   answer of another, and no tenant the streams of another.
+//! - A release whose types do not fit the stored events does not start. A job that it cannot read whole waits.
+//!
+//! The page `docs/reference/guarantees.md` of the repository has the exact claims and their limits.
 //!
 //! ```
 //! use catga::prelude::*;

@@ -1,4 +1,5 @@
-//! Decides which nodes may have incomplete views. The manual allows that in three cases:
+//! Decides which nodes may have incomplete views. The manual allows that after the loss of all tables, which
+//! the last phase of a run checks, and in three more cases:
 //!
 //! - A release has a new version of the view, which is folded from the events that are left.
 //! - The restored backup names the view as lacking.
