@@ -9,7 +9,7 @@
 //! - A read at any node shows each acknowledged write. A transaction commits only if what it has read is unchanged.
 //! - A server does not listen beyond loopback until the program says who may call. No authenticated caller gets the
 //!   answer of another, and no tenant the streams of another.
-//! - A release whose types do not fit the stored events does not start. A job that it cannot read whole waits.
+//! - A release whose types do not fit the stored events does not start. A job waits for a release that reads it whole.
 //!
 //! The page `docs/reference/guarantees.md` of the repository has the exact claims and their limits.
 //!

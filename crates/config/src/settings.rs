@@ -31,7 +31,7 @@ pub static SETTINGS: LazyLock<Settings> = LazyLock::new(|| Settings::declare("")
 
 sections! {
     Settings {
-        app: String = text().variable("Catga__App").default("catga"), "The name of the application on its servers. A deployment there must set it";
+        app: String = text().variable("Catga__App").default("catga"), "The name of the application on its servers. Required there, unless the program or the launcher names it";
         [node]: NodeSettings;
         [storage]: StorageSettings;
         [cluster]: ClusterSettings;
